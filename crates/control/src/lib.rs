@@ -49,9 +49,9 @@ pub use follower::{Deletion, Follower};
 pub use hookgate_schema::api::Timestamp;
 pub use hookgate_sql::Location;
 pub use host::delivery::{
-    DeliveryError, DeliveryHost, DestinationStatus, ParkedAction, ParkedEvent, ParkedKey,
-    ParkedPage, ParkedRequest, ParkingRemains, QueueStatus, RouteCoverage, SkippedItem, TestResult,
-    Wait, WaitReason, WaitingEvent,
+    BacklogStatus, DeliveryError, DeliveryHost, DestinationStatus, ParkedAction, ParkedEvent,
+    ParkedKey, ParkedPage, ParkedRequest, ParkingRemains, QueueStatus, RouteCoverage, SkippedItem,
+    TestResult, Wait, WaitReason, WaitingEvent,
 };
 pub use host::ingest::{
     EventClaim, IngestHost, SilentSource, TestDelivery, TestEvent, TestEventError,

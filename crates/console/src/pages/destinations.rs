@@ -47,6 +47,7 @@ impl Destination {
         let LatestResults { tenant, name, .. } = &self.latest;
         match name.split_once('/').filter(|_| tenant.is_some()) {
             Some((tenant, "(held)")) => link(Some(tenant), "/events?state=waiting"),
+            Some((tenant, "(global)")) => link(Some(tenant), "/destinations"),
             Some((tenant, name)) => link(
                 Some(tenant),
                 &format!("/destinations/{}", encode_path_segment(name)),
@@ -160,6 +161,8 @@ pub(crate) async fn list(visit: Arc<Visit>) -> Result<Reply> {
         }
         @if visit.tenant.is_none() {
             p.muted { "This list has the global destinations, and those of tenants that are failing, are paused or have a backlog." }
+        } @else if all.iter().any(|it| it.latest.tenant.is_none() || it.latest.name.ends_with("/(global)")) {
+            p.muted { "A global destination is the operator's. It is listed while this tenant's events wait for it, and its backlog counts only those." }
         }
     };
     let add = setup::add_button(&visit, "destination", visit.can_edit().await);

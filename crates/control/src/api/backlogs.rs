@@ -10,11 +10,11 @@ use hookgate_process::clock::SharedClock;
 use tokio::sync::Mutex;
 
 use crate::host::Host;
-use crate::host::delivery::{DeliveryError, DestinationStatus};
+use crate::host::delivery::{BacklogStatus, DeliveryError};
 
 const MAX_CACHE_AGE: Duration = Duration::from_secs(2);
 
-type Backlogs = Result<Arc<BTreeMap<String, DestinationStatus>>, DeliveryError>;
+type Backlogs = Result<Arc<BTreeMap<String, BacklogStatus>>, DeliveryError>;
 
 struct BacklogReading {
     /// An error is kept too, so that the waiting requests do not time out one after another.

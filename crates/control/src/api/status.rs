@@ -1,6 +1,7 @@
 //! The routes that show the state of one tenant, or of all: counts, health, backlogs and the queue.
 
 use std::cmp::Reverse;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use axum::http::StatusCode;
@@ -8,6 +9,7 @@ use axum::response::Response;
 use hookgate_history::held_backlog;
 use hookgate_schema::api::Timestamp;
 use serde::{Deserialize, Serialize};
+use tokio::time::timeout;
 use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
@@ -16,6 +18,7 @@ use super::extract::QueryParameters;
 use super::reply;
 use super::scoped::Scoped;
 use super::state::ApiState;
+use super::waiting::STORE_TIMEOUT;
 use crate::host::delivery::QueueStatus;
 use crate::operations::activity::{self, Activity, Health, MAX_LISTED_ITEMS, Period};
 use crate::problem::ApiResult;
@@ -42,11 +45,12 @@ struct PeriodParameter {
 /// The events that wait for a destination.
 #[derive(Serialize, Deserialize, ToSchema)]
 pub struct Backlog {
-    /// Missing for a global destination.
+    /// Missing for a global destination, unless its name is `TENANT/(global)`.
     pub tenant: Option<String>,
-    /// The destination's full name. The events of a paused tenant wait in `TENANT/(held)`.
+    /// The destination's full name. The events of a paused tenant wait in `TENANT/(held)`. A tenant token sees all global
+    /// destinations as `TENANT/(global)`.
     pub name: String,
-    /// The number of events, without the parked ones.
+    /// The number of events, without the parked ones. A tenant's list counts only that tenant's.
     pub events: u64,
     /// The start of the destination's pause.
     pub paused_since: Option<Timestamp>,
@@ -83,15 +87,36 @@ async fn get_total_activity(
     get_activity(all, query).await
 }
 
-/// Returns the latest results at a tenant's sources and destinations.
+/// Returns the global destinations at which a tenant's events wait. Its health must be available while the parking store is
+/// not, and its backlogs then report the error.
+async fn global_backlogs(tenant: &Scoped) -> BTreeMap<String, Vec<String>> {
+    if tenant.scope.tenant_name().is_none() {
+        return BTreeMap::new();
+    }
+    let cache = tenant.backlogs();
+    let reading = tenant.with_delivery_host(|host| async move {
+        Ok(timeout(STORE_TIMEOUT, cache.read(&*host)).await)
+    });
+    match reading.await {
+        Ok(Ok(Ok(backlogs))) => tenant.scope.global_backlogs(&backlogs),
+        _ => BTreeMap::new(),
+    }
+}
+
+/// Returns the latest results at a tenant's sources and destinations, and the condition of the global destinations at which
+/// its events wait. Those are missing while the parking store cannot be read.
 #[utoipa::path(
     get, path = "/tenants/{tenant}/health", tag = "status", params(("tenant" = String, Path)),
     responses((status = OK, description = "The results", body = Health)),
 )]
 async fn get_health(tenant: Scoped) -> ApiResult<Response> {
     let tenant_clone = tenant.clone();
-    let health =
-        tenant.with_history(move |store, scope| tenant_clone.control().health(store, scope));
+    let global = global_backlogs(&tenant).await;
+    let health = tenant.with_history(move |store, scope| {
+        let mut health = tenant_clone.control().health(store, scope)?;
+        (health.destinations).extend(activity::global_conditions(store, scope, global)?);
+        Ok(health)
+    });
     Ok(reply::json(StatusCode::OK, &health.await?))
 }
 
@@ -102,7 +127,7 @@ async fn get_overall_health(all: Scoped) -> ApiResult<Response> {
     get_health(all).await
 }
 
-/// Lists a tenant's destinations with their backlogs and pauses.
+/// Lists a tenant's destinations, and the global ones at which its events wait, with their backlogs and pauses.
 #[utoipa::path(
     get, path = "/tenants/{tenant}/backlogs", tag = "status", params(("tenant" = String, Path)),
     responses((status = OK, description = "The backlogs", body = BacklogList)),
@@ -121,7 +146,7 @@ async fn list_backlogs(tenant: Scoped) -> ApiResult<Response> {
             .iter()
             .filter(|(name, _)| !scope.is_global(name))
             .collect();
-        tenant_backlogs.sort_by_key(|(_, status)| Reverse(status.backlog_events));
+        tenant_backlogs.sort_by_cached_key(|(_, status)| Reverse(status.events(None)));
         names.extend(
             tenant_backlogs
                 .into_iter()
@@ -129,16 +154,22 @@ async fn list_backlogs(tenant: Scoped) -> ApiResult<Response> {
                 .map(|(name, _)| name.clone()),
         );
     }
-    let to_backlog = |name: String| {
-        let status = backlog_statuses.get(&name);
+    let to_backlog = |(name, members): (String, Vec<String>)| {
+        let statuses = members.iter().filter_map(|name| backlog_statuses.get(name));
         Backlog {
             tenant: scope.owner_of(&name),
-            events: status.map_or(0, |status| status.backlog_events),
-            paused_since: status.and_then(|status| status.paused_since),
+            events: (statuses
+                .clone()
+                .map(|status| status.events(scope.tenant_name())))
+            .sum(),
+            paused_since: statuses.filter_map(|status| status.paused_since).min(),
             name,
         }
     };
-    let items = names.into_iter().map(to_backlog).collect();
+    let items = (names.into_iter().map(|name| (name.clone(), vec![name])))
+        .chain(scope.global_backlogs(&backlog_statuses))
+        .map(to_backlog)
+        .collect();
     Ok(reply::json(StatusCode::OK, &BacklogList { items }))
 }
 

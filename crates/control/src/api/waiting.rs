@@ -11,8 +11,8 @@ use crate::host::delivery::{Wait, WaitReason, WaitingEvent};
 use crate::operations::events::{Event, EventState, Timeline, TimelineEntry};
 use crate::problem::ApiResult;
 
-/// How long a timeline waits for the parking store.
-const STORE_TIMEOUT: Duration = Duration::from_secs(2);
+/// How long a response that is mainly from the history waits for the parking store.
+pub(super) const STORE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Returns the destinations that have yet to get an event, or `None` for an event that has not been routed.
 fn pending_destinations(event: &Event, entries: &[TimelineEntry]) -> Vec<Option<String>> {

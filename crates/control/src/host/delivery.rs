@@ -31,8 +31,8 @@ pub trait DeliveryHost {
     /// the event itself is parked is omitted.
     async fn wait_reasons(&self, event: &WaitingEvent) -> Result<Vec<Wait>, DeliveryError>;
 
-    /// Returns the destinations that are paused or have a backlog, without `backlog_since` and `next_attempt`.
-    async fn backlogs(&self) -> Result<BTreeMap<String, DestinationStatus>, DeliveryError>;
+    /// Returns the destinations that are paused or have a backlog.
+    async fn backlogs(&self) -> Result<BTreeMap<String, BacklogStatus>, DeliveryError>;
 
     /// Returns the number of a tenant's waiting events by destination, without the parked ones.
     async fn tenant_backlogs(&self, tenant: &str) -> Result<BTreeMap<String, u64>, DeliveryError>;
@@ -130,6 +130,25 @@ pub struct DestinationStatus {
     pub backlog_since: Option<Timestamp>,
     /// The earliest time of the next attempt from the backlog. Missing during a pause, and if an event is due already.
     pub next_attempt: Option<Timestamp>,
+}
+
+/// A destination's pause, and the events that wait for it.
+#[derive(Debug, Clone, Default)]
+pub struct BacklogStatus {
+    /// The start of the pause.
+    pub paused_since: Option<Timestamp>,
+    /// The number of events of each tenant that has any, without the parked ones.
+    pub events_by_tenant: BTreeMap<String, u64>,
+}
+
+impl BacklogStatus {
+    /// Returns the number of events of one tenant, or of all.
+    pub(crate) fn events(&self, tenant: Option<&str>) -> u64 {
+        match tenant {
+            Some(tenant) => self.events_by_tenant.get(tenant).copied().unwrap_or(0),
+            None => self.events_by_tenant.values().sum(),
+        }
+    }
 }
 
 /// An event that has yet to be delivered.

@@ -1,5 +1,7 @@
 //! The counts of deliveries and attempts over time, and the latest results at sources and destinations.
 
+use std::collections::BTreeMap;
+
 use hookgate_history::{self as history, Counts, Endpoint, EndpointHealth, HistoryStore};
 use hookgate_schema::api::Timestamp;
 use serde::{Deserialize, Serialize};
@@ -61,7 +63,7 @@ pub struct Activity {
 /// The latest results at a source or a destination.
 #[derive(Clone, Default, Serialize, Deserialize, ToSchema)]
 pub struct LatestResults {
-    /// Missing for a global destination.
+    /// Missing for a global destination, unless its name is `TENANT/(global)`.
     pub tenant: Option<String>,
     /// A source's name, or a destination's full name.
     pub name: String,
@@ -143,6 +145,31 @@ pub(crate) fn activity(
             .collect(),
         gaps: visible_gaps(&store.gaps(stored_activity.start, now)?, scope),
     })
+}
+
+/// Returns the condition of the global destinations in [`TenantScope::global_backlogs`]. Their latest results may be those
+/// of other tenants' events, so only a current failure is shown, without its event.
+pub(crate) fn global_conditions(
+    store: &mut HistoryStore,
+    scope: &TenantScope,
+    groups: BTreeMap<String, Vec<String>>,
+) -> ApiResult<Vec<LatestResults>> {
+    if groups.is_empty() {
+        return Ok(Vec::new());
+    }
+    let mut failing = store.health(None, Endpoint::Destination)?;
+    failing.retain(|found| found.health.is_failing());
+    let condition = |(name, members): (String, Vec<String>)| {
+        let failure = failing.iter().find(|found| members.contains(&found.name));
+        LatestResults {
+            tenant: scope.owner_of(&name),
+            name,
+            succeeded_at: None,
+            delivery: None,
+            ..failure.cloned().map(Into::into).unwrap_or_default()
+        }
+    };
+    Ok(groups.into_iter().map(condition).collect())
 }
 
 impl Control {

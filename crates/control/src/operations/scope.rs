@@ -1,5 +1,6 @@
 //! Decides which of a tenant's events, attempts and destinations a token sees.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use hookgate_history::held_backlog;
@@ -9,6 +10,7 @@ use super::call::ManagedBy;
 use super::restrictions::check_for_tenant;
 use crate::access::{Actor, Role};
 use crate::host::ControlSettings;
+use crate::host::delivery::BacklogStatus;
 use crate::model::document::{TenantConfig, TenantDocument};
 use crate::problem::{ApiError, ApiResult};
 
@@ -74,6 +76,27 @@ impl TenantScope {
             Some(_) => self.destinations.clone(),
             None => self.settings.global_destinations.iter().cloned().collect(),
         }
+    }
+
+    /// Returns the global destinations at which the tenant's events wait, under the names that the token sees. A tenant token
+    /// sees all of them as `TENANT/(global)`.
+    pub fn global_backlogs(
+        &self,
+        backlogs: &BTreeMap<String, BacklogStatus>,
+    ) -> BTreeMap<String, Vec<String>> {
+        let mut groups = BTreeMap::<_, Vec<_>>::new();
+        for name in &self.settings.global_destinations {
+            let backlog = backlogs.get(name).zip(self.tenant_name());
+            if backlog.is_some_and(|(backlog, tenant)| backlog.events(Some(tenant)) > 0) {
+                let visible_name = if self.is_restricted() {
+                    format!("{}/(global)", self.tenant)
+                } else {
+                    name.clone()
+                };
+                groups.entry(visible_name).or_default().push(name.clone());
+            }
+        }
+        groups
     }
 
     /// Returns the tenant that a destination belongs to, or `None` for a global one.

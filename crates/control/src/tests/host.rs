@@ -187,7 +187,7 @@ impl DeliveryHost for TestHost {
         Ok(Vec::new())
     }
 
-    async fn backlogs(&self) -> Result<BTreeMap<String, DestinationStatus>, DeliveryError> {
+    async fn backlogs(&self) -> Result<BTreeMap<String, BacklogStatus>, DeliveryError> {
         self.backlog_reads.fetch_add(1, SeqCst);
         let names = [
             "archive",
@@ -197,7 +197,7 @@ impl DeliveryHost for TestHost {
             "other/app",
         ];
         Ok(names
-            .map(|name| (name.into(), DestinationStatus::default()))
+            .map(|name| (name.into(), BacklogStatus::default()))
             .into())
     }
 

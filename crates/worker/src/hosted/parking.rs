@@ -31,13 +31,14 @@ use crate::assembly::instance::WorkerInstance;
 pub struct ParkingHandle(Arc<AnyParking>, Option<Arc<KeptBodies>>);
 
 /// The state of a destination that all workers share. Times are milliseconds since the Unix epoch.
+#[derive(Default)]
 pub struct StoredDestination {
     /// The start of the current pause.
     pub paused_since: Option<u64>,
     /// Whether an operator has asked for that pause.
     pub is_paused_by_operator: bool,
-    /// The number of events in the backlog, without its parked keys.
-    pub events: u64,
+    /// The number of events in the backlog of each tenant that has any, without the parked keys.
+    pub events_by_tenant: BTreeMap<String, u64>,
     /// When the oldest of them moved to the backlog.
     pub oldest: Option<u64>,
 }
@@ -124,48 +125,33 @@ impl ParkingHandle {
 
     /// Returns a destination's pause and backlog.
     pub async fn destination(&self, name: &str) -> Result<StoredDestination, ParkingError> {
-        let store = self.0.backlog_store();
-        let overview = store.overview().await?;
-        let totals = overview.totals.iter();
-        let matching_totals = totals.filter(|((destination, _), _)| destination == name);
-        let events = matching_totals.map(|(_, events)| events).sum();
-        let pause = BacklogSettings::of(&overview)?.pause(name);
-        Ok(StoredDestination {
-            paused_since: pause.since,
-            is_paused_by_operator: pause.by_operator,
-            events,
-            oldest: match events {
-                0 => None,
-                _ => store.oldest(name).await?,
-            },
-        })
+        let mut stored = self.destinations().await?.remove(name).unwrap_or_default();
+        if !stored.events_by_tenant.is_empty() {
+            stored.oldest = self.0.backlog_store().oldest(name).await?;
+        }
+        Ok(stored)
     }
 
     /// Returns the destinations that are paused or have a backlog, without the times of their oldest events.
     pub async fn destinations(&self) -> Result<BTreeMap<String, StoredDestination>, ParkingError> {
         let overview = self.0.backlog_store().overview().await?;
         let settings = BacklogSettings::of(&overview)?;
-        let totals = overview
-            .totals
-            .iter()
-            .map(|((name, _), events)| (name, *events));
-        let mut stored_destinations = BTreeMap::new();
-        for (name, events) in totals.chain(settings.recorded_names().map(|name| (name, 0))) {
-            let paused_since = settings.pause(name).since;
-            if events > 0 || paused_since.is_some() {
-                let empty_destination = StoredDestination {
-                    paused_since,
-                    is_paused_by_operator: settings.pause(name).by_operator,
-                    events: 0,
-                    oldest: None,
-                };
-                stored_destinations
-                    .entry(name.clone())
-                    .or_insert(empty_destination)
-                    .events += events;
+        let mut destinations = BTreeMap::<String, StoredDestination>::new();
+        for name in settings.recorded_names() {
+            let pause = settings.pause(name);
+            if pause.since.is_some() {
+                let stored = destinations.entry(name.clone()).or_default();
+                stored.paused_since = pause.since;
+                stored.is_paused_by_operator = pause.by_operator;
             }
         }
-        Ok(stored_destinations)
+        for ((name, tenant), events) in overview.totals {
+            if events > 0 {
+                let stored = destinations.entry(name).or_default();
+                stored.events_by_tenant.insert(tenant, events);
+            }
+        }
+        Ok(destinations)
     }
 
     /// Runs a command on one page of the keys of all tenants.

@@ -214,7 +214,9 @@ impl FleetStatus {
         let mut destinations = BTreeMap::<String, (LatestResults, Option<Backlog>)>::new();
         let mut has_health = true;
         let mut has_backlogs = true;
-        for tenant in &tenants {
+        for (index, tenant) in tenants.iter().enumerate() {
+            // A further tenant has only its own part of a global destination, which the first response has in full.
+            let is_listed = |owner: &Option<String>| index == 0 || owner.is_some();
             if has_health {
                 let health: Option<Health> = self.ignore_unavailable(
                     api.read(&api.tenant_scoped_path(tenant.as_deref(), "health")?),
@@ -223,7 +225,11 @@ impl FleetStatus {
                 if let Some(health) = health {
                     let states = health.sources.into_iter().map(SourceState::new);
                     sources.extend(states.map(|source| (source.name.clone(), source)));
-                    for results in health.destinations {
+                    for results in health
+                        .destinations
+                        .into_iter()
+                        .filter(|it| is_listed(&it.tenant))
+                    {
                         let entry = destinations.entry(results.name.clone()).or_default();
                         entry.0 = results;
                     }
@@ -234,7 +240,8 @@ impl FleetStatus {
                     api.read(&api.tenant_scoped_path(tenant.as_deref(), "backlogs")?),
                 )?;
                 has_backlogs = list.is_some();
-                for backlog in list.into_iter().flat_map(|list| list.items) {
+                let backlogs = list.into_iter().flat_map(|list| list.items);
+                for backlog in backlogs.filter(|it| is_listed(&it.tenant)) {
                     let entry = destinations.entry(backlog.name.clone()).or_default();
                     entry.1 = Some(backlog);
                 }

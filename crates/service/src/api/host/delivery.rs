@@ -8,9 +8,9 @@ use std::sync::OnceLock;
 
 use async_trait::async_trait;
 use hookgate_control::{
-    DeliveryError, DeliveryHost, DestinationStatus, EventPreview, ParkedPage, ParkedRequest,
-    ParkingRemains, PreviewInput, QueueStatus, RouteCoverage, TenantConfig, TestResult, Timestamp,
-    Usage, Wait, WaitingEvent,
+    BacklogStatus, DeliveryError, DeliveryHost, DestinationStatus, EventPreview, ParkedPage,
+    ParkedRequest, ParkingRemains, PreviewInput, QueueStatus, RouteCoverage, TenantConfig,
+    TestResult, Timestamp, Usage, Wait, WaitingEvent,
 };
 use hookgate_delivery::clock::wall_ms;
 use hookgate_delivery::parking::ParkingError;
@@ -71,9 +71,16 @@ fn destination_status(stored: &StoredDestination) -> DestinationStatus {
         paused: stored.paused_since.is_some(),
         paused_by_admin: stored.is_paused_by_operator,
         paused_since: stored.paused_since.map(Timestamp),
-        backlog_events: stored.events,
+        backlog_events: stored.events_by_tenant.values().sum(),
         backlog_since: stored.oldest.map(Timestamp),
         next_attempt: None,
+    }
+}
+
+fn backlog_status(stored: StoredDestination) -> BacklogStatus {
+    BacklogStatus {
+        paused_since: stored.paused_since.map(Timestamp),
+        events_by_tenant: stored.events_by_tenant,
     }
 }
 
@@ -96,7 +103,7 @@ impl DeliveryHost for TenantHost {
         let parking = self.parking()?;
         let stored_destination = parking.destination(name).await.map_err(to_delivery_error)?;
         let mut status = destination_status(&stored_destination);
-        if stored_destination.events > 0 && !status.paused {
+        if status.backlog_events > 0 && !status.paused {
             let store = parking.store();
             status.next_attempt = waiting::next_attempt(&*store, name, wall_ms()).await;
         }
@@ -110,7 +117,7 @@ impl DeliveryHost for TenantHost {
             .map_err(to_delivery_error)
     }
 
-    async fn backlogs(&self) -> Result<BTreeMap<String, DestinationStatus>, DeliveryError> {
+    async fn backlogs(&self) -> Result<BTreeMap<String, BacklogStatus>, DeliveryError> {
         let stored = self
             .parking()?
             .destinations()
@@ -118,7 +125,7 @@ impl DeliveryHost for TenantHost {
             .map_err(to_delivery_error)?
             .into_iter();
         Ok(stored
-            .map(|(name, stored)| (name, destination_status(&stored)))
+            .map(|(name, stored)| (name, backlog_status(stored)))
             .collect())
     }
 

@@ -181,3 +181,63 @@ async fn listen_shows_the_events_of_bound_accounts_from_the_history_and_the_queu
         assert_contains(&one.next_line().await, "  beta/platform_github  ");
     }
 }
+
+#[tokio::test]
+async fn a_tenants_status_has_only_its_own_events_at_a_global_destination() {
+    let platform = Platform::start().await;
+    let Platform { site, client, .. } = &platform;
+    client.create("idle", json!({})).await;
+    let action = |name| format!("POST destinations/archive/{name}");
+    client.expect(&action("pause"), json!({}), 200).await;
+    platform.send_to_all("waiting").await;
+    let gateway = &platform.gateway;
+    gateway.assert_status(&event(1, "fourth"), 202).await;
+    until("all events are in the backlog", async || {
+        client.get("backlogs").await["items"][0]["events"] == 4
+    })
+    .await;
+    let token = platform.token("acme").await;
+    let laptop = platform.laptop(&token);
+    for (cli, command, expected) in [
+        (&**site, "status --fleet", json!([["archive", "paused", 4]])),
+        (
+            site,
+            "status --tenant acme",
+            json!([["archive", "paused", 2]]),
+        ),
+        (
+            site,
+            "status --tenant beta",
+            json!([["archive", "paused", 1]]),
+        ),
+        (site, "status --tenant idle", json!([])),
+        (&laptop, "status", json!([["acme/(global)", "paused", 2]])),
+    ] {
+        let status = cli.json(command).await;
+        let rows = status["destinations"].as_array().unwrap().iter();
+        let rows = rows.map(|row| json!([row["name"], row["state"], row["backlog_events"]]));
+        assert_eq!(rows.collect::<Value>(), expected, "{command}");
+    }
+    for name in ["archive", "(global)"] {
+        let line = format!("POST tenants/acme/destinations/{name}/resume");
+        client.send(&token, &line, "{}".into(), 404).await;
+    }
+
+    for event in client.get("events").await["items"].as_array().unwrap() {
+        let [tenant, source, id] =
+            ["tenant", "source", "id"].map(|key| event[key].as_str().unwrap());
+        let name = format!("/{tenant}/{source} {id}");
+        platform.application.mock.reject(&name, 503);
+    }
+    client.expect(&action("resume"), json!({}), 200).await;
+    until("the tenant sees the failure", async || {
+        let health = client
+            .send(&token, "GET tenants/acme/health", Vec::new(), 200)
+            .await;
+        let condition = &health["destinations"][0];
+        assert_eq!(condition["name"], "acme/(global)");
+        assert_eq!(condition["delivery"], Value::Null);
+        condition["failing"] == true
+    })
+    .await;
+}
