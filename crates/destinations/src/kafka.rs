@@ -90,7 +90,7 @@ fn to_kafka_record(event: &Received<'_>, wrap_cloudevents: bool) -> Record {
         ("ce_hookgatemethod", context.method.as_deref()),
         ("ce_hookgatepath", Some(&*context.path)),
         ("ce_hookgatequery", context.query.as_deref()),
-        ("ce_hookgatetenant", event.account().map(|_| event.tenant)),
+        ("ce_hookgatetenant", Some(event.tenant)),
         ("ce_hookgateaccount", event.account()),
         ("ce_hookgatecontenttype", plain_type.and(event.content_type)),
         ("content-type", plain_type.or(event.content_type)),

@@ -10,7 +10,7 @@ pub mod route;
 pub mod state;
 pub mod tenant;
 
-use std::collections::{BTreeMap, HashMap, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::hash::{BuildHasherDefault, DefaultHasher};
 use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
@@ -32,6 +32,7 @@ use tokio::time::Instant;
 
 use crate::reshape::Reshaper;
 use crate::reshape::script::Script;
+use crate::routing::route::source::EventSource;
 use crate::routing::route::{Route, RouteIndex};
 use crate::signature::without_owners_signature;
 
@@ -225,6 +226,8 @@ pub struct Routing<D> {
     pub file_tenants: Arc<HashSet<String>>,
     /// The tenants of the management API.
     tenants: HashTrieMapSync<String, TenantRouting<D>>,
+    /// The names of those tenants' shared sources.
+    tenants_shared_sources: Arc<BTreeSet<String>>,
     /// The retry policy.
     pub backoff: Backoff,
     /// Whether any destination enforces the provider's sequence.
@@ -251,6 +254,7 @@ impl<D: Deliver> Routing<D> {
             routes,
             file_tenants: Arc::default(),
             tenants: HashTrieMapSync::new_sync(),
+            tenants_shared_sources: Arc::default(),
             backoff,
             version: 0,
             removed: Arc::default(),
@@ -303,12 +307,22 @@ impl<D: Deliver> Routing<D> {
             }
             None => self.tenants.remove(name),
         };
+        let is_owner = |own: &TenantRouting<D>| !own.routes.sources.shared.is_empty();
+        let affects_owner =
+            self.tenant(name).is_some_and(is_owner) || tenants.get(name).is_some_and(is_owner);
+        let tenants_shared_sources = if affects_owner {
+            let names = tenants.values().flat_map(|own| &own.routes.sources.shared);
+            Arc::new(names.cloned().collect())
+        } else {
+            Arc::clone(&self.tenants_shared_sources)
+        };
         Self {
             destinations: Arc::clone(&self.destinations),
             routes: Arc::clone(&self.routes),
             history: self.history.clone(),
             file_tenants: Arc::clone(&self.file_tenants),
             tenants,
+            tenants_shared_sources,
             backoff: self.backoff.clone(),
             has_guard: self.has_guard,
             version: self.version + 1,
@@ -362,23 +376,37 @@ impl<D: Deliver> Routing<D> {
         !self.has_route(tenant, source, kind)
             && self.routes.skips_unmatched(
                 api_tenant().map(|own| &*own.routes),
-                tenant,
-                source,
+                self.event_source(tenant, source),
                 kind,
             )
     }
 
-    fn matching_routes<'a>(
+    /// Describes a tenant's source for the routes. A tenant that this worker does not know may have any source.
+    fn event_source<'a>(&self, tenant: &'a str, name: &'a str) -> EventSource<'a> {
+        let is_shared =
+            self.routes.sources.shared.contains(name) || self.tenants_shared_sources.contains(name);
+        let is_admin_only = |own: &TenantRouting<D>| own.routes.sources.admin_only.contains(name);
+        EventSource {
+            tenant,
+            name,
+            is_namesake: is_shared
+                && !self.file_tenants.contains(tenant)
+                && !self.tenant(tenant).is_some_and(is_admin_only),
+        }
+    }
+
+    fn matching_routes<'a, 'e>(
         &'a self,
-        tenant: &str,
-        source: &str,
+        tenant: &'e str,
+        source: &'e str,
         kind: &str,
     ) -> impl Iterator<Item = (&'a Route, Option<&'a Script>)> {
+        let source = self.event_source(tenant, source);
         let tenant_routes = self
             .tenant(tenant)
-            .map(|own| own.routes.matching(tenant, source, kind));
+            .map(|own| own.routes.matching(source, kind));
         self.routes
-            .matching(tenant, source, kind)
+            .matching(source, kind)
             .chain(tenant_routes.into_iter().flatten())
     }
 
@@ -457,6 +485,7 @@ impl<D: Deliver> Routing<D> {
     /// unchanged. A destination that works is also kept if its successor's secrets cannot be used.
     pub(crate) fn inherit(&mut self, before: &Self) {
         (self.version, self.tenants) = (before.version + 1, before.tenants.clone());
+        self.tenants_shared_sources = Arc::clone(&before.tenants_shared_sources);
         self.history = before.history.with_version(&self.routes, self.version);
         let known_names = before.removed.iter().chain(before.destinations.keys());
         self.removed = Arc::new(

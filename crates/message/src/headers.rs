@@ -19,7 +19,7 @@ pub mod header {
     /// The provider's account that the event belongs to. The gateway stores it among the request's headers, and discards a
     /// header of this name from the sender.
     pub const ACCOUNT: &str = "ce-hookgateaccount";
-    /// The tenant of an event that has an account.
+    /// The event's tenant.
     pub const TENANT: &str = "ce-hookgatetenant";
 
     /// Percent-encodes the value of a `ce-` header.
@@ -37,7 +37,6 @@ impl Received<'_> {
         let context = &self.context;
         let flags = &self.context.flags;
         let path = Some(&*context.path).filter(|path| !path.is_empty());
-        let account = self.account();
         [
             (attribute::SPECVERSION, Some("1.0".into())),
             (attribute::ID, encode_value(self.id)),
@@ -68,11 +67,8 @@ impl Received<'_> {
                 header::QUERY,
                 context.query.as_deref().and_then(encode_value),
             ),
-            (
-                header::TENANT,
-                account.and_then(|_| encode_value(self.tenant)),
-            ),
-            (header::ACCOUNT, account.and_then(encode_value)),
+            (header::TENANT, encode_value(self.tenant)),
+            (header::ACCOUNT, self.account().and_then(encode_value)),
         ]
         .into_iter()
         .filter_map(|(name, value)| Some((name, value?)))

@@ -11,9 +11,10 @@ settings! {
     pub struct Route {
         /// A pattern for the tenant's name. Default `"*"`.
         pub tenant: Option<String>,
-        /// A pattern for the source's name, or a list of patterns. Default `"*"`.
+        /// A pattern for the source's name, or a list of patterns. `"OWNER/SOURCE"` matches the events of that URL, for all tenants
+        /// of [a shared source](../guides/accounts.md). Default `"*"`.
         pub source: Option<Patterns>,
-        api(Tenant, Patterns, "A pattern for the source's name, in which `*` matches any text, or a list."),
+        api(Tenant, Patterns, "A pattern for the source's name, in which `*` matches any text, or a list. `OWNER/SOURCE` names a shared source."),
         /// A pattern for the event type, such as `"github.push"` or `"stripe.*"`, or a list. Only a pattern that starts with
         /// `hookgate.` matches [notifications](../guides/failures.md#notifications). Default `"*"`.
         pub r#type: Option<Patterns>,

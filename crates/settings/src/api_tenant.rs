@@ -10,7 +10,7 @@ use hookgate_config::problem::KeyPath;
 use hookgate_config::watch::read_regular;
 use hookgate_control::{ControlSettings, Location, RouteCoverage, TenantConfig};
 use hookgate_worker::hosted::preview::{Audience, Previewer};
-use hookgate_worker::hosted::{KeptParts, TenantPlan, tables};
+use hookgate_worker::hosted::{KeptParts, SourceRules, TenantPlan, tables};
 
 use super::accounts::{self, AccountHolder};
 use super::aws_environment::AwsEnvironment;
@@ -50,6 +50,8 @@ pub struct ApiTenant {
     pub problems: Problems,
     /// The destinations and filters that need not be built.
     pub kept: KeptParts,
+    /// The rules for checking the routes. The caller adds the shared sources of the API's tenants.
+    pub source_rules: SourceRules,
     delivery: tables::Tenant,
 }
 
@@ -129,11 +131,23 @@ impl LoadedConfig {
             kept: KeptParts::skipping(skipped.unwrap_or_default()),
             sources: validate::api_tenant(config, &self.settings, &mut problems),
             problems,
+            source_rules: self.source_rules(Some(tenant)),
             delivery,
         }
     }
 
-    /// Builds the routes and destinations for a preview. `config` is `None` for a tenant of the file. This method blocks.
+    /// Returns the file's shared sources, and the sources of a tenant that only an admin can change.
+    fn source_rules(&self, tenant: Option<&TenantConfig>) -> SourceRules {
+        SourceRules {
+            shared: self.settings.worker.sections.shared_sources().clone(),
+            admin_only: tenant
+                .map(|tenant| tenant.admin_only_sources.clone())
+                .unwrap_or_default(),
+        }
+    }
+
+    /// Builds the routes and destinations for a preview. `config` is `None` for a tenant of the file. The caller adds the
+    /// shared sources of the API's tenants. This method blocks.
     pub fn previewer(
         &self,
         tenant: &str,
@@ -141,10 +155,10 @@ impl LoadedConfig {
         audience: Audience,
     ) -> Previewer {
         let delivery = config.map(|config| self.api_tenant(config).delivery);
-        self.settings
-            .worker
-            .sections
-            .previewer(tenant, delivery, audience)
+        let sections = &self.settings.worker.sections;
+        let mut previewer = sections.previewer(tenant, delivery, audience);
+        previewer.sources = self.source_rules(config);
+        previewer
     }
 
     /// Returns the destinations at which a change to a tenant may park waiting events. This method blocks.
@@ -165,7 +179,12 @@ impl LoadedConfig {
         let tenant = self.api_tenant(config);
         // The API shows a tenant of the file without some of its keys, so its errors mean nothing.
         let received = received_sources(config);
-        let sources = worker::routed_sources(&tenant.sources, &received, &self.problems.none());
+        let sources = worker::routed_sources(
+            &tenant.sources,
+            &received,
+            &tenant.source_rules,
+            &self.problems.none(),
+        );
         let sections = &self.settings.worker.sections;
         RouteCoverage {
             skips_by_default: sections.unmatched() == hookgate_schema::Unmatched::Skip,
@@ -176,7 +195,12 @@ impl LoadedConfig {
     /// Builds a tenant's destinations and routes, and adds their problems to its own.
     pub fn tenant_plan(&self, config: &TenantConfig, tenant: &mut ApiTenant) -> TenantPlan {
         let received = received_sources(config);
-        let sources = worker::routed_sources(&tenant.sources, &received, &tenant.problems);
+        let sources = worker::routed_sources(
+            &tenant.sources,
+            &received,
+            &tenant.source_rules,
+            &tenant.problems,
+        );
         let delivery = take(&mut tenant.delivery);
         let urls = delivery.destinations.iter().filter_map(|(name, to)| {
             let key_path = KeyPath::new(&["tenants", &config.name, "destinations", name]);
@@ -195,6 +219,9 @@ impl LoadedConfig {
         problems.add_all(loops);
         problems.add_all(worker::unsearchable_warnings(&tenant.sources, sections).collect());
         tenant.problems.extend_new(problems);
-        plan
+        plan.with_sources(SourceRules {
+            shared: config.shared_sources.clone(),
+            admin_only: config.admin_only_sources.clone(),
+        })
     }
 }

@@ -16,7 +16,7 @@ use hookgate_postgres_backend::PostgresQueue;
 use hookgate_providers::registry::Registry;
 use hookgate_providers::transforms;
 use hookgate_worker::hosted::{
-    ApiUse, ParsedSections, RemoteQueues, RoutedSource, WorkerPlan, WorkerSections,
+    ApiUse, ParsedSections, RemoteQueues, RoutedSource, SourceRules, WorkerPlan, WorkerSections,
 };
 use hookgate_worker_aws::client::AccessKey;
 use hookgate_worker_aws::sqs::QueueSettings as RemoteQueue;
@@ -29,6 +29,16 @@ use super::{Config, LoadedConfig};
 impl WorkerSettings {
     /// Moves the worker's sections out of `config`.
     pub(super) fn take(config: &mut Config, directory: &Path, aws_proxy: Option<Proxy>) -> Self {
+        let sources = config.tenants.values().flat_map(|tenant| &tenant.sources);
+        let shared_sources = sources
+            .filter(|(_, source)| {
+                source
+                    .account
+                    .as_ref()
+                    .is_some_and(|at| !at.trim().is_empty())
+            })
+            .map(|(name, _)| name.clone())
+            .collect();
         let tenants = config.tenants.iter_mut();
         let tenants = tenants.map(|(name, tenant)| (name.clone(), tenant.take_delivery()));
         let admin_listen = config.worker.admin_listen;
@@ -52,6 +62,7 @@ impl WorkerSettings {
                 config.plugins.runtimes,
             ),
             tenants: tenants.collect(),
+            shared_sources,
             worker: take(&mut config.worker),
             retry: take(&mut config.retry),
             limit_scope: config.limits.scope.unwrap_or_default(),
@@ -133,6 +144,7 @@ fn needs_type_option(registry: &Registry, plugin: &str) -> bool {
 pub(super) fn routed_sources<'a>(
     sources: &'a [SourceSettings],
     received: &'a [ReceivedSource<'a>],
+    rules: &SourceRules,
     problems: &Problems,
 ) -> Vec<RoutedSource<'a>> {
     if problems.has_errors() {
@@ -143,6 +155,7 @@ pub(super) fn routed_sources<'a>(
     let routed = sources.iter().map(|source| RoutedSource {
         tenant: source.tenant.as_str(),
         name: source.name.as_str(),
+        is_namesake: rules.is_namesake(source.name.as_str()),
         plugin: &source.plugin,
         has_types: source.options.contains_key("type")
             || !*known
@@ -181,6 +194,7 @@ impl<'a> ReceivedSource<'a> {
         RoutedSource {
             tenant: self.tenant,
             name: self.name.as_str(),
+            is_namesake: false,
             plugin: self.plugin,
             has_types: true,
             keeps_signature: false,
@@ -237,7 +251,9 @@ pub(super) fn unsearchable_warnings(
 pub(super) fn validate(settings: &Settings, problems: &mut Problems) {
     let sections = &settings.worker.sections;
     let received = received_sources(settings);
-    let sources = routed_sources(&settings.sources, &received, problems);
+    // No token can change a source of the file.
+    let rules = SourceRules::default();
+    let sources = routed_sources(&settings.sources, &received, &rules, problems);
     let mut worker_problems = problems.none();
     worker_problems.add_all(sections.validate(&sources));
     // A queue whose database is not defined has been reported, and is replaced by one in memory.

@@ -10,6 +10,7 @@ use hookgate_delivery::clock::wall_ms;
 use hookgate_delivery::parking::ParkingError;
 use hookgate_engine::processing::backlog::{BacklogRuntime, SpaceCheck};
 use hookgate_engine::routing::ActiveDestination;
+pub use hookgate_engine::routing::route::source::SourceRules;
 use hookgate_parking::any::AnyParking;
 pub use hookgate_parking::file::ParkingSnapshot;
 use hookgate_process::admin::AdminResponse;

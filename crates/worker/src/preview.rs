@@ -10,6 +10,7 @@ use hookgate_destinations::http::Http;
 use hookgate_engine::reshape::Reshaper;
 use hookgate_engine::reshape::input::InputCache;
 use hookgate_engine::reshape::script::{Script, any_passes};
+use hookgate_engine::routing::route::source::{EventSource, SourceRules};
 use hookgate_engine::routing::route::{LIST_SEPARATOR, Route, RouteIndex};
 use hookgate_engine::signature::without_owners_signature;
 use hookgate_mask::{MASK, is_credential_name};
@@ -111,6 +112,9 @@ pub(crate) struct PreviewedDestination {
 /// The routes and destinations of one tenant.
 #[derive(Default)]
 pub struct Previewer {
+    /// The shared sources of all tenants, and this tenant's sources that only an admin can change.
+    pub sources: SourceRules,
+    pub(crate) is_file_tenant: bool,
     /// Includes the routes that the audience does not see.
     pub(crate) index: RouteIndex,
     pub(crate) routes: Vec<PreviewedRoute>,
@@ -163,10 +167,15 @@ impl Previewer {
         mask_signatures(&mut event, &kept_names);
         let mut preview = Preview::default();
         let cache = InputCache::default();
+        let source = EventSource {
+            tenant: event.tenant,
+            name: event.source,
+            is_namesake: !self.is_file_tenant && self.sources.is_namesake(event.source),
+        };
         for previewed in &self.routes {
             // Scripts may never wait, and the time limit applies only when this task does.
             tokio::task::yield_now().await;
-            let (result, reason) = previewed.evaluate_route(&event, &cache).await;
+            let (result, reason) = previewed.evaluate_route(&event, source, &cache).await;
             let mut destination_names = previewed.route.to.clone();
             destination_names.retain(|name| self.destinations.contains_key(name));
             for name in &destination_names {
@@ -198,14 +207,8 @@ impl Previewer {
                 reason,
             });
         }
-        let Received {
-            tenant,
-            source,
-            kind,
-            ..
-        } = event;
-        preview.is_skipped = self.index.matching(tenant, source, kind).next().is_none()
-            && self.index.skips_unmatched(None, tenant, source, kind);
+        preview.is_skipped = self.index.matching(source, event.kind).next().is_none()
+            && self.index.skips_unmatched(None, source, event.kind);
         Ok(preview)
     }
 }
@@ -214,6 +217,7 @@ impl PreviewedRoute {
     async fn evaluate_route(
         &self,
         event: &Received<'_>,
+        source: EventSource<'_>,
         cache: &InputCache,
     ) -> (&'static str, String) {
         let route = &self.route;
@@ -224,7 +228,7 @@ impl PreviewedRoute {
         ] {
             let mut patterns = pattern.split(LIST_SEPARATOR);
             let matches = match name {
-                "source" => route.names_source(value),
+                "source" => route.names_source(event.tenant, value),
                 _ => patterns.any(|one| matches_pattern(one, value)),
             };
             if !matches {
@@ -234,6 +238,13 @@ impl PreviewedRoute {
                     format!("the {name} `{value}` does not match `{pattern}`"),
                 );
             }
+        }
+        if !route.matches_source(source, !self.is_owned) {
+            let EventSource { tenant, name, .. } = source;
+            let reason = format!(
+                "a shared source is named `{name}`, and a tenant token could change `{tenant}/{name}`"
+            );
+            return ("skipped", reason);
         }
         if !route.matches_type(event.source, event.kind) {
             return (

@@ -19,7 +19,7 @@ use super::api::ApiCommand as _;
 use super::api::objects::ApiRoutesCommand;
 use super::help;
 use super::history::{self, SourceFilter};
-use super::stored_tenants::StoredTenants;
+use super::stored_tenants::{StoredTenants, all_sources};
 
 /// The subcommands of `routes`.
 #[derive(Debug, Subcommand)]
@@ -125,7 +125,13 @@ impl RouteTest {
         let (source, message) = self.message(&loaded, err)?;
         let (tenant, name) = source.split_once('/').unwrap_or_default();
         let config = StoredTenants::with_tenant(&loaded, tenant)?.map(|(_, config)| config);
-        let previewer = loaded.previewer(tenant, config.as_ref(), Audience::Operator);
+        let mut previewer = loaded.previewer(tenant, config.as_ref(), Audience::Operator);
+        if config.is_some() {
+            let sources = all_sources(&loaded)?.into_iter();
+            let shared = sources.filter(|source| source.account.is_some());
+            let names = shared.map(|source| source.name.to_string());
+            previewer.sources.shared.extend(names);
+        }
         let preview = runtime()?.block_on(previewer.run(&message, fetched.as_deref()));
         let preview = describe(preview.map_err(escaped_error)?, config.as_ref(), usize::MAX);
         if self.json {

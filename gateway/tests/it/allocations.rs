@@ -122,7 +122,7 @@ fn parsing_a_message_copies_none_of_its_strings() {
         let event = Received::read(&message).unwrap();
         assert_eq!(
             (event.context.headers.len(), event.headers().count()),
-            (12, 6)
+            (12, 7)
         );
     });
     // The two lists, of which one grows twice, and the value of `ce-source`.

@@ -83,6 +83,7 @@ async fn kafka_gets_cloudevents_in_order_after_an_outage_and_a_rejection_stops_o
         for header in [
             ",ce_source=/acme/orders,",
             ",ce_subject=a,",
+            ",ce_hookgatetenant=acme,",
             ",idempotency-key=",
         ] {
             assert_contains(record, header);

@@ -152,7 +152,7 @@ impl ObjectForm for RouteForm {
                 .map_or(DEFAULT_UNMATCHED.into(), api_name),
         )];
         draft.sections = vec![Section::open([
-            input::<RouteSettings>("source", "Source").help("The name of a source, in which * matches any text. Separate several with commas, or leave it empty for all sources."),
+            input::<RouteSettings>("source", "Source").help("The name of a source, in which * matches any text, or OWNER/SOURCE for a shared source. Separate several with commas, or leave it empty for all sources."),
             input::<RouteSettings>("type", "Event type").example("stripe.invoice.*").help("It starts with the provider's name. Separate several with commas, or leave it empty for all types. Notifications need a type that starts with \"hookgate.\"."),
             select("unmatched", "Unmatched types", &["skip", "park"]).help(&unmatched_help),
             Input::new(&["when"], "Filter", InputKind::Multiline).example("body.ref == 'refs/heads/main'").help("An expression with the variables body, headers and event. The route takes only the events for which it is true."),

@@ -67,6 +67,10 @@ pub struct TenantConfig {
     pub accounts: BoundAccounts,
     /// The plugins of the accounts' sources, by `OWNER/SOURCE`. They are set only when the routes are to be checked.
     pub shared_plugins: BTreeMap<String, String>,
+    /// The names of the tenant's shared sources, including skipped ones.
+    pub shared_sources: BTreeSet<String>,
+    /// The names of the sources that a tenant token cannot change, including skipped ones.
+    pub admin_only_sources: BTreeSet<String>,
 }
 
 impl TenantConfig {
@@ -267,7 +271,15 @@ impl TenantDocument {
     }
 
     pub(crate) fn to_config(&self, name: &str) -> TenantConfig {
-        let mut document = self.clone();
+        self.config_of_part(name, self.clone())
+    }
+
+    /// Converts `document`, which has some or all of this tenant's objects.
+    pub(super) fn config_of_part(&self, name: &str, mut document: Self) -> TenantConfig {
+        let source_names = |is_selected: &dyn Fn(&str) -> bool| {
+            let names = self.sources.keys().filter(|source| is_selected(source));
+            names.cloned().collect::<BTreeSet<_>>()
+        };
         let mut secrets = Vec::new();
         for secret in document.all_secrets() {
             let value = secret.id().and_then(|id| self.secrets.0.get(id));
@@ -293,6 +305,8 @@ impl TenantDocument {
             skipped: None,
             accounts: std::mem::take(&mut document.accounts),
             shared_plugins: BTreeMap::new(),
+            shared_sources: source_names(&|source| self.has_shared_source(source)),
+            admin_only_sources: source_names(&|source| !self.tenant_may_change_source(source)),
         }
     }
 }

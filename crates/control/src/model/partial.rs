@@ -81,7 +81,7 @@ impl TenantDocument {
                 sources: sources.cloned().collect(),
                 destinations: destinations.cloned().collect(),
             }),
-            ..outline.to_config(tenant)
+            ..self.config_of_part(tenant, outline)
         }
     }
 
@@ -110,7 +110,7 @@ impl TenantDocument {
             .retain(|name, _| !skipped.sources.contains(name));
         TenantConfig {
             skipped: Some(skipped),
-            ..outline.to_config(tenant)
+            ..self.config_of_part(tenant, outline)
         }
     }
 }
@@ -141,6 +141,7 @@ mod tests {
         let config = document("new", "https://new.test/")
             .config_since("acme", document("old", "https://old.test/"));
         assert!(config.text.contains("new.test") && !config.text.contains("same.test"));
+        assert_eq!(Vec::from_iter(config.admin_only_sources), ["referenced"]);
         let skipped = config.skipped.unwrap();
         assert_eq!(Vec::from_iter(skipped.sources), ["same"]);
         assert_eq!(Vec::from_iter(skipped.destinations), ["same"]);

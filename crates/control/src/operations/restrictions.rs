@@ -385,6 +385,14 @@ pub(super) fn check_for_tenant<T: TenantObject>(
     }
 }
 
+impl TenantDocument {
+    /// Returns whether a source exists, and a tenant token could have set all of its fields.
+    pub(crate) fn tenant_may_change_source(&self, name: &str) -> bool {
+        let source = self.sources.get(name);
+        source.is_some_and(|source| check_for_tenant(source, self).is_ok())
+    }
+}
+
 /// Returns an object as a tenant token sees it: without the fields and references that only an admin may set.
 pub(super) fn for_tenant<T: TenantObject>(object: &T) -> T {
     let mut visible_settings = with_fields(object, is_for_tenants::<T>);

@@ -119,6 +119,7 @@ async fn a_request_has_the_body_the_event_headers_and_a_signature_for_each_secre
         ("ce-id", "%C3%A9%201"),
         ("ce-source", "/acme/orders"),
         ("ce-type", "hmac.paid"),
+        ("ce-hookgatetenant", "acme"),
         ("idempotency-key", "effect%20of%20%C3%A9%201"),
         ("webhook-id", "effect%20of%20%C3%A9%201"),
     ] {

@@ -9,7 +9,8 @@ use hookgate_delivery::parking::backlog::record::EntryRoute;
 use hookgate_delivery::parking::backlog::route_check::SourceRoutes;
 
 use super::Routing;
-use crate::routing::route::{Route, RouteIndex, select};
+use crate::routing::route::source::EventSource;
+use crate::routing::route::{Route, RouteIndex, SYSTEM_NAME, select};
 
 /// The number of versions that are kept, for the file and for each tenant of the management API.
 const MAX_VERSIONS: usize = 8;
@@ -63,11 +64,20 @@ impl<'a> Period<'a> {
         all_routes.map(|(_, route)| route)
     }
 
+    /// Returns the routes that can match any event of a source.
+    fn source_routes(&self, source: EventSource<'_>) -> impl Iterator<Item = &'a Route> {
+        self.0
+            .iter()
+            .flat_map(move |part| part.index.of_source(source))
+            .map(|(_, route)| route)
+            .filter(move |route| source.name != SYSTEM_NAME || route.names_notifications())
+    }
+
     /// Returns the destinations of an event's routes, sorted.
-    fn matched_destinations(&self, event: &EntryRoute) -> Vec<&'a str> {
-        let routes = self.routes(&event.tenant);
-        let matching_routes =
-            routes.filter(|route| route.matches(&event.tenant, &event.source, &event.kind));
+    fn matched_destinations(&self, source: EventSource<'_>, kind: &str) -> Vec<&'a str> {
+        let matching_routes = self
+            .source_routes(source)
+            .filter(|route| route.matches_type(source.name, kind));
         let mut names = select(matching_routes).unwrap_or_default();
         names.sort_unstable();
         names
@@ -145,10 +155,7 @@ impl<D: Deliver> Routing<D> {
             .period(tenant, self.version)
             .unwrap_or(Period(Vec::new()));
         let mut types_by_destination = BTreeMap::<_, BTreeSet<_>>::new();
-        for route in period
-            .routes(tenant)
-            .filter(|route| route.matches_source(source))
-        {
+        for route in period.source_routes(self.event_source(tenant, source)) {
             for name in &route.to {
                 types_by_destination
                     .entry(name.as_str())
@@ -175,9 +182,10 @@ impl<D: Deliver> Routing<D> {
         destination: &str,
     ) -> Replacement<'_> {
         let periods = self.periods_from(&event.tenant, 0);
+        let source = self.event_source(&event.tenant, &event.source);
         let matched_by_period: Vec<_> = periods
             .iter()
-            .map(|period| period.matched_destinations(event))
+            .map(|period| period.matched_destinations(source, &event.kind))
             .collect();
         let Some(current) = matched_by_period
             .last()

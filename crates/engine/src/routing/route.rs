@@ -1,11 +1,13 @@
 //! Selects an event's destinations by matching its tenant, source and type against patterns in which `*` matches any
 //! text.
 
+pub mod source;
 pub mod unmatched;
 
 use std::collections::HashMap;
 
 use hookgate_delivery::pattern::matches_pattern;
+use source::{EventSource, SourceRules};
 use unmatched::UnmatchedRules;
 
 use crate::reshape::script::Script;
@@ -24,7 +26,7 @@ pub const NOTIFICATION_PREFIX: &str = "hookgate.";
 pub struct Route {
     /// A pattern for the tenant's name.
     pub tenant: String,
-    /// A pattern for the source's name, or several on separate lines.
+    /// A pattern for the source's name or for `OWNER/SOURCE`, or several on separate lines.
     pub source: String,
     /// A pattern for the event type, or several on separate lines.
     pub kind: String,
@@ -69,15 +71,38 @@ impl Route {
             .any(|kind| kind.starts_with(NOTIFICATION_PREFIX))
     }
 
-    /// Returns whether a source pattern matches. A route for many tenants also knows the shared source `OWNER_SOURCE` as
+    /// Returns whether a pattern of this route matches a tenant's source.
+    ///
+    /// `OWNER/SOURCE` matches the events of that URL. A route for many tenants also knows the shared source `OWNER_SOURCE` as
     /// `SOURCE`, so that it keeps matching an account's events once the account is bound.
     #[doc(hidden)]
-    pub fn names_source(&self, source: &str) -> bool {
-        let matches = |name| self.sources().any(|pattern| matches_pattern(pattern, name));
-        matches(source)
-            || source.split_once('_').is_some_and(|(owner, name)| {
-                !owner.is_empty() && self.tenant.contains('*') && matches(name)
-            })
+    pub fn pattern_names_source(&self, pattern: &str, tenant: &str, source: &str) -> bool {
+        if source == SYSTEM_NAME {
+            return matches_pattern(pattern, source);
+        }
+        let (owner, name) = source.split_once('_').unwrap_or((tenant, source));
+        match pattern.split_once('/') {
+            Some((named_owner, pattern)) => named_owner == owner && matches_pattern(pattern, name),
+            None => {
+                matches_pattern(pattern, source)
+                    || (self.tenant.contains('*') && matches_pattern(pattern, name))
+            }
+        }
+    }
+
+    /// Returns whether any source pattern matches a tenant's source.
+    #[doc(hidden)]
+    pub fn names_source(&self, tenant: &str, source: &str) -> bool {
+        self.sources()
+            .any(|pattern| self.pattern_names_source(pattern, tenant, source))
+    }
+
+    /// Like [`Self::names_source`], but a global route does not match a namesake by its name.
+    #[doc(hidden)]
+    pub fn matches_source(&self, source: EventSource<'_>, is_global: bool) -> bool {
+        self.sources()
+            .filter(|pattern| !(is_global && source.is_namesake && *pattern == source.name))
+            .any(|pattern| self.pattern_names_source(pattern, source.tenant, source.name))
     }
 
     /// Returns whether a type pattern matches. A notification matches only patterns that are meant for notifications.
@@ -89,14 +114,9 @@ impl Route {
         })
     }
 
-    /// Returns whether the route can match any event of a source.
-    pub(crate) fn matches_source(&self, source: &str) -> bool {
-        self.names_source(source) && (source != SYSTEM_NAME || self.names_notifications())
-    }
-
-    pub(crate) fn matches(&self, tenant: &str, source: &str, kind: &str) -> bool {
+    fn matches(&self, tenant: &str, source: &str, kind: &str) -> bool {
         matches_pattern(&self.tenant, tenant)
-            && self.names_source(source)
+            && self.names_source(tenant, source)
             && self.matches_type(source, kind)
     }
 }
@@ -141,6 +161,10 @@ pub struct RouteIndex {
     pub(crate) has_notification_routes: bool,
     /// The rules for events that no route matches.
     pub unmatched: UnmatchedRules,
+    /// The sources of the file, or of the tenant, that has these routes.
+    pub sources: SourceRules,
+    /// The number of global routes, which precede those of tenants.
+    pub global_routes: usize,
     /// The positions of the routes that name one tenant, by tenant.
     by_tenant: HashMap<String, Vec<usize>>,
     /// The positions of the routes whose tenant pattern contains `*`.
@@ -217,17 +241,26 @@ impl RouteIndex {
         })
     }
 
+    /// Returns the position and the route of each route that matches a source, in order.
+    pub fn of_source<'a>(
+        &'a self,
+        source: EventSource<'_>,
+    ) -> impl Iterator<Item = (usize, &'a Route)> {
+        self.of_tenant(source.tenant)
+            .filter(move |(position, route)| {
+                route.matches_source(source, *position < self.global_routes)
+            })
+    }
+
     /// Returns the routes that match an event's attributes, in order, with their filters.
     pub fn matching<'a>(
         &'a self,
-        tenant: &str,
-        source: &str,
+        source: EventSource<'_>,
         kind: &str,
     ) -> impl Iterator<Item = (&'a Route, Option<&'a Script>)> {
-        let routes = self.of_tenant(tenant).filter(move |(_, route)| {
-            route.names_source(source) && route.matches_type(source, kind)
-        });
-        routes.map(|(position, route)| (route, self.filters.get(&position)))
+        self.of_source(source)
+            .filter(move |(_, route)| route.matches_type(source.name, kind))
+            .map(|(position, route)| (route, self.filters.get(&position)))
     }
 }
 
@@ -265,6 +298,40 @@ mod tests {
                 expected,
                 "{source} {kind}"
             );
+        }
+    }
+
+    #[test]
+    fn a_source_pattern_selects_a_url_and_a_shared_name_excludes_namesakes() {
+        let sources = [
+            ("platform", "stripe", false),
+            ("acme", "platform_stripe", false),
+            ("acme", "other_stripe", false),
+            ("acme", "stripe", true),
+            ("platform", SYSTEM_NAME, false),
+        ];
+        for (pattern, is_global, expected) in [
+            ("platform/stripe", true, [1, 1, 0, 0, 0]),
+            ("platform/*", true, [1, 1, 0, 0, 0]),
+            ("platform_stripe", true, [0, 1, 0, 0, 0]),
+            ("acme/stripe", true, [0, 0, 0, 1, 0]),
+            ("stripe", true, [1, 1, 1, 0, 0]),
+            ("stripe", false, [1, 1, 1, 1, 0]),
+            ("*", true, [1, 1, 1, 1, 1]),
+        ] {
+            let route = Route {
+                source: pattern.into(),
+                ..Route::all_to("app")
+            };
+            let matched = sources.map(|(tenant, name, is_namesake)| {
+                let source = EventSource {
+                    tenant,
+                    name,
+                    is_namesake,
+                };
+                u8::from(route.matches_source(source, is_global))
+            });
+            assert_eq!(matched, expected, "{pattern} {is_global}");
         }
     }
 
@@ -315,8 +382,13 @@ mod tests {
             let index = RouteIndex::new(routes.clone());
             for tenant in ["a", "ab", "b", "c"] {
                 let linear_scan_result = destinations(&routes, tenant, "ab", "a");
+                let source = EventSource {
+                    tenant,
+                    name: "ab",
+                    is_namesake: false,
+                };
                 assert_eq!(
-                    select(index.matching(tenant, "ab", "a").map(|(route, _)| route)),
+                    select(index.matching(source, "a").map(|(route, _)| route)),
                     linear_scan_result,
                     "{tenant} {routes:?}"
                 );

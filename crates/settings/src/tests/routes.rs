@@ -76,11 +76,19 @@ fn a_route_that_can_never_match_is_a_warning() {
         ("tenant = 'Acme'", ["routes[0].tenant", "write \"acme\""]),
         ("tenant = ' acme'", ["routes[0].tenant", "write \"acme\""]),
         (
-            "source = 'acme/github'",
+            "tenant = 'acme/github'",
             [
-                "routes[0].source",
+                "routes[0].tenant",
                 "the tenant \"acme\" and the source \"github\"",
             ],
+        ),
+        (
+            "source = '/Acme/github'",
+            ["routes[0].source", "write \"acme/github\""],
+        ),
+        (
+            "source = '*/github'",
+            ["routes[0].source", "the whole name of the source's owner"],
         ),
         (
             "source = 'git.+'",

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use hookgate_config::problem::{KeyPath, Problem, nearest_of_few};
 use hookgate_delivery::pattern::matches_pattern;
 use hookgate_engine::reshape::script::Script;
+use hookgate_engine::routing::route::source::EventSource;
 use hookgate_engine::routing::route::{
     FilteredRoute, NOTIFICATION_PREFIX, Route, RouteIndex, SYSTEM_NAME, can_match,
 };
@@ -23,6 +24,8 @@ pub struct RoutedSource<'a> {
     pub tenant: &'a str,
     /// The source's name.
     pub name: &'a str,
+    /// See [`EventSource::is_namesake`].
+    pub is_namesake: bool,
     /// The plugin's name, with which the type of each event starts.
     pub plugin: &'a str,
     /// False if every event has the type `PLUGIN.event`.
@@ -33,10 +36,20 @@ pub struct RoutedSource<'a> {
     pub at: KeyPath,
 }
 
+impl<'a> RoutedSource<'a> {
+    fn event_source(&self) -> EventSource<'a> {
+        EventSource {
+            tenant: self.tenant,
+            name: self.name,
+            is_namesake: self.is_namesake,
+        }
+    }
+}
+
 /// The sources whose tenant and name a route matches.
 #[derive(Clone, Default)]
 struct MatchedSources<'a> {
-    names: BTreeSet<&'a str>,
+    sources: Vec<EventSource<'a>>,
     /// The plugins, each with whether any of its sources has types.
     plugins: BTreeMap<&'a str, bool>,
 }
@@ -65,8 +78,10 @@ pub(super) fn check(
             let tenant = original_destinations.get(*name);
             tenant.is_some_and(|tenant| tenant.is_some() || !is_received)
         };
-        for (position, route) in routes_of(&index, source) {
-            matched_sources[position].names.insert(source.name);
+        for (position, route) in index.of_source(source.event_source()) {
+            matched_sources[position]
+                .sources
+                .push(source.event_source());
             *matched_sources[position]
                 .plugins
                 .entry(source.plugin)
@@ -127,15 +142,6 @@ pub(super) fn check(
     problems
 }
 
-fn routes_of<'a>(
-    index: &'a RouteIndex,
-    source: &RoutedSource<'_>,
-) -> impl Iterator<Item = (usize, &'a Route)> {
-    index
-        .of_tenant(source.tenant)
-        .filter(|(_, route)| route.names_source(source.name))
-}
-
 /// Returns a warning if only global routes select some of a source's types, and the others would park their keys although
 /// `unmatched` is `skip`.
 pub(super) fn partial_routes_warning(
@@ -148,13 +154,14 @@ pub(super) fn partial_routes_warning(
         plugin,
         ..
     } = source;
-    let kinds = || routes_of(index, source).flat_map(|(_, route)| route.provider_kinds());
+    let source_routes = || index.of_source(source.event_source());
+    let kinds = || source_routes().flat_map(|(_, route)| route.provider_kinds());
     // Only a `*` of a pattern can match this `*`.
     let every_type = format!("{plugin}.*");
     if !kinds().any(|kind| can_match(kind, plugin))
         || kinds().any(|kind| matches_pattern(kind, &every_type))
         || index.unmatched_for(None, tenant) == Unmatched::Park
-        || index.skips_unmatched(None, tenant, name, plugin)
+        || index.skips_unmatched(None, source.event_source(), plugin)
     {
         return None;
     }
@@ -202,9 +209,9 @@ fn unused_pattern_warnings(
     let mut problems = Vec::new();
     for pattern in route.sources() {
         let is_used = matched
-            .names
+            .sources
             .iter()
-            .any(|name| matches_pattern(pattern, name))
+            .any(|source| route.pattern_names_source(pattern, source.tenant, source.name))
             || (route.names_notifications() && matches_pattern(pattern, SYSTEM_NAME));
         if !is_used && source_pattern_hint(pattern).is_none() {
             let message = never_matches_warning(&route.source, pattern, "there is no such source");
@@ -217,7 +224,10 @@ fn unused_pattern_warnings(
             });
             let hint = shared_source.map_or_else(
                 || "use the source's name, which is the last part of its URL".into(),
-                |source| format!("the tenant knows the shared source as \"{}\"", source.name),
+                |source| {
+                    let path = source.name.replace('_', "/");
+                    format!("the tenant knows the shared source as \"{path}\"")
+                },
             );
             problems.push(Problem::warning(at.then("source"), message).hint(hint));
         }

@@ -5,7 +5,7 @@
 mod history;
 mod payloads;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -55,6 +55,9 @@ pub(super) struct File {
     /// Whether this is a tenant of the management API, whose templates are untrusted.
     #[serde(skip)]
     pub is_api_tenant: bool,
+    /// The names of the shared sources in `hookgate.toml`, without their owners.
+    #[serde(skip)]
+    pub shared_sources: BTreeSet<String>,
     /// The URLs of the SQS queues in `hookgate.toml`.
     #[serde(skip)]
     pub gateway_queues: Vec<String>,

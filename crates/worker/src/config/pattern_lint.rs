@@ -46,7 +46,7 @@ pub(super) fn check(route: &Route, is_owned: bool, at: &KeyPath, loader: &mut Lo
     for message in unmatchable(&route.kind, reason, notification_pattern_hint) {
         loader.mistake(at.then("type"), message);
     }
-    if route.names_notifications() && !route.names_source(SYSTEM_NAME) {
+    if route.names_notifications() && !route.names_source(&route.tenant, SYSTEM_NAME) {
         loader.mistake(at.then("source"), "this route matches no notification\nhint: remove this key, and compare `body.source` in `when`");
     }
 }
@@ -159,14 +159,31 @@ pub(super) fn type_pattern_hint(pattern: &str) -> Option<String> {
     }
 }
 
-/// Like [`name_pattern_hint`], but allows the `OWNER_SOURCE` of a shared source.
+/// Like [`name_pattern_hint`], but allows `OWNER/SOURCE` and `OWNER_SOURCE`.
 pub(super) fn source_pattern_hint(pattern: &str) -> Option<String> {
-    let is_shared = pattern.split_once('_').is_some_and(|(owner, name)| {
-        name_pattern_hint(owner)
-            .or(name_pattern_hint(name))
-            .is_none()
-    });
-    name_pattern_hint(pattern).filter(|_| !is_shared)
+    let has_two_names = |pattern: &str, separator| {
+        pattern.split_once(separator).is_some_and(|(owner, name)| {
+            name_pattern_hint(owner)
+                .or(name_pattern_hint(name))
+                .is_none()
+        })
+    };
+    let path = normalize(pattern);
+    if !has_two_names(&path, '/') {
+        name_pattern_hint(pattern).filter(|_| !has_two_names(pattern, '_'))
+    } else if path
+        .split('/')
+        .next()
+        .is_some_and(|owner| owner.contains('*'))
+    {
+        Some("write the whole name of the source's owner, or only the source's name".into())
+    } else {
+        (path != pattern).then(|| format!("write \"{path}\""))
+    }
+}
+
+fn normalize(pattern: &str) -> String {
+    pattern.trim().trim_matches('/').to_ascii_lowercase()
 }
 
 /// Returns a hint if no tenant or source can have a name that matches `pattern`.
@@ -179,7 +196,7 @@ pub(super) fn name_pattern_hint(pattern: &str) -> Option<String> {
     if is_valid_pattern(pattern) || pattern == SYSTEM_NAME {
         return None;
     }
-    let normalized = pattern.trim().trim_matches('/').to_ascii_lowercase();
+    let normalized = normalize(pattern);
     Some(match normalized.split_once('/') {
         None if is_valid_pattern(&normalized) => format!("write \"{normalized}\""),
         Some((tenant, source)) if is_valid_pattern(tenant) && is_valid_pattern(source) => {

@@ -39,6 +39,7 @@ impl WorkerSections {
             .collect();
         let mut previewer = Previewer {
             index: routes::build_index(tenant_file, &all_routes),
+            is_file_tenant: self.file.tenants.contains_key(tenant),
             has_time_limit: audience != Audience::Operator,
             ..Previewer::default()
         };

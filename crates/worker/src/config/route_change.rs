@@ -30,8 +30,26 @@ impl WorkerSections {
         let index = self.unfiltered_routes(tenant, settings);
         index
             .of_tenant(tenant)
-            .map(|(_, route)| route.clone())
+            .map(|(_, route)| with_local_names(route, tenant))
             .collect()
+    }
+}
+
+/// Replaces each `OWNER/SOURCE` by the tenant's name for that source, so that patterns can be compared as text.
+fn with_local_names(route: &Route, tenant: &str) -> Route {
+    let patterns = route
+        .sources()
+        .map(|pattern| match pattern.split_once('/') {
+            Some((owner, name)) if owner != tenant => format!("{owner}_{name}"),
+            // With a wildcard, the name alone would also match other tenants' shared sources.
+            Some((_, name)) if !name.contains('*') => name.to_owned(),
+            _ => pattern.to_owned(),
+        });
+    Route {
+        source: patterns
+            .collect::<Vec<_>>()
+            .join(&LIST_SEPARATOR.to_string()),
+        ..route.clone()
     }
 }
 
@@ -119,12 +137,13 @@ mod tests {
     fn parse(text: &str) -> Vec<Route> {
         let route = |line: &str| {
             let mut words = line.split_whitespace().map(str::to_owned);
-            Route {
+            let route = Route {
                 tenant: "acme".into(),
                 source: words.next().unwrap().replace('|', "\n"),
                 kind: words.next().unwrap(),
                 to: words.collect(),
-            }
+            };
+            with_local_names(&route, "acme")
         };
         text.split_terminator(',').map(route).collect()
     }
@@ -148,6 +167,8 @@ mod tests {
             ("s* * a, *p * b", "s* * b, *p * b", "a"),
             ("s* * a, g* * b", "s* * b, g* * b", ""),
             ("* hookgate.* a", "* * b", "a"),
+            ("platform_git|shop * a", "platform/git|acme/shop * a", ""),
+            ("* * a", "acme/* * a", "a"),
         ] {
             let names: Vec<_> = names_losing_routes(&parse(before), &parse(after))
                 .into_iter()

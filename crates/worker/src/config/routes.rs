@@ -110,8 +110,9 @@ pub(super) fn build_index(file: &File, routes: &[(KeyPath, FilteredRoute)]) -> R
     index.unmatched = UnmatchedRules {
         default: file.queue.unmatched,
         tenants: tenants.collect(),
-        global_routes: routes.partition_point(|(at, _)| !is_in_tenant(at)),
     };
+    index.global_routes = routes.partition_point(|(at, _)| !is_in_tenant(at));
+    index.sources.shared.clone_from(&file.shared_sources);
     index
 }
 

@@ -1,6 +1,6 @@
 //! The worker's sections of a configuration file, from which a worker is started and reloaded.
 
-use std::collections::{BTreeMap, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::fmt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -50,6 +50,8 @@ pub struct ParsedSections {
     pub routes: Vec<Route>,
     /// All tenants of the file, with their destinations and routes.
     pub tenants: BTreeMap<String, Tenant>,
+    /// The names of the file's shared sources, without their owners.
+    pub shared_sources: BTreeSet<String>,
     /// Set if the file has `[api]`.
     pub api: Option<ApiUse>,
     /// The sandbox for transforms, and for the templates of the API's tenants.
@@ -106,6 +108,7 @@ impl WorkerSections {
             destinations: parsed.destinations,
             routes: parsed.routes,
             tenants: parsed.tenants,
+            shared_sources: parsed.shared_sources,
             api: parsed.api,
             programs: Some(parsed.programs),
             gateway_queues: parsed.queues,
@@ -133,6 +136,11 @@ impl WorkerSections {
     /// Returns `worker.unmatched`.
     pub fn unmatched(&self) -> Unmatched {
         self.file.queue.unmatched
+    }
+
+    /// Returns the names of the file's shared sources, without their owners.
+    pub fn shared_sources(&self) -> &BTreeSet<String> {
+        &self.file.shared_sources
     }
 
     /// Returns `limits.scope`.

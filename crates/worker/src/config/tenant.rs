@@ -7,6 +7,7 @@ use hookgate_config::secret::Environment;
 use hookgate_destinations::ConfiguredDestination;
 use hookgate_engine::reshape::script::Script;
 use hookgate_engine::routing::route::RouteIndex;
+use hookgate_engine::routing::route::source::SourceRules;
 use hookgate_engine::routing::{ActiveDestinations, activate};
 
 use super::coverage::{self, RoutedSource};
@@ -19,6 +20,15 @@ use super::{destinations, routes};
 pub struct TenantPlan {
     pub(crate) destinations: ActiveDestinations<ConfiguredDestination>,
     pub(crate) routes: RouteIndex,
+}
+
+impl TenantPlan {
+    /// Adds the facts about the tenant's own sources. Without them, all of its sources count as set by a tenant token.
+    #[must_use]
+    pub fn with_sources(mut self, sources: SourceRules) -> Self {
+        self.routes.sources = sources;
+        self
+    }
 }
 
 /// The parts of a tenant that a plan does not build.

@@ -7,6 +7,7 @@ use std::collections::HashMap;
 
 pub use hookgate_schema::Unmatched;
 
+use super::source::EventSource;
 use super::{RouteIndex, SYSTEM_NAME, can_match};
 
 /// A tenant's settings for events that no route matches.
@@ -25,8 +26,6 @@ pub struct UnmatchedRules {
     pub default: Unmatched,
     /// The rules by tenant name.
     pub tenants: HashMap<String, TenantRule>,
-    /// The number of global routes, which precede those of tenants.
-    pub global_routes: usize,
 }
 
 impl RouteIndex {
@@ -48,11 +47,12 @@ impl RouteIndex {
     pub fn skips_unmatched(
         &self,
         tenant_index: Option<&Self>,
-        tenant: &str,
-        source: &str,
+        source: EventSource<'_>,
         kind: &str,
     ) -> bool {
-        if source == SYSTEM_NAME || self.unmatched_for(tenant_index, tenant) == Unmatched::Park {
+        let tenant = source.tenant;
+        if source.name == SYSTEM_NAME || self.unmatched_for(tenant_index, tenant) == Unmatched::Park
+        {
             return false;
         }
         let plugin = kind.split('.').next().unwrap_or_default();
@@ -62,9 +62,8 @@ impl RouteIndex {
             .tenant_rule(tenant)
             .has_destinations;
         tenant_index.into_iter().chain([self]).any(|index| {
-            index.of_tenant(tenant).any(|(position, route)| {
-                (counts_global || position >= index.unmatched.global_routes)
-                    && route.names_source(source)
+            index.of_source(source).any(|(position, route)| {
+                (counts_global || position >= index.global_routes)
                     && route
                         .provider_kinds()
                         .any(|pattern| can_match(pattern, plugin))

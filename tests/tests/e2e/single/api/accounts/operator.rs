@@ -71,3 +71,128 @@ async fn a_bound_accounts_signature_reaches_the_operator_and_never_the_tenant() 
         assert!(!shown.contains(hidden), "{path}: {shown}");
     }
 }
+
+/// Returns the sections of a global destination with a route for one source.
+fn handler_config(name: &str, application: &Application, source: &str) -> String {
+    format!(
+        "[destinations.{name}]\nurl = '{}'\nallow_private = true\n[[routes]]\nsource = '{source}'\nto = ['{name}']\n",
+        application.url
+    )
+}
+
+fn github_source() -> Value {
+    json!({ "plugin": "github", "secrets": { "secret": [SECRET] } })
+}
+
+fn own_event(tenant: &str, id: &str) -> Signed {
+    let body = json!({ "event": id }).to_string();
+    github_request(&format!("{tenant}/github"), id, body)
+}
+
+#[tokio::test]
+async fn a_route_for_owner_and_source_matches_exactly_the_events_of_that_url() {
+    let [global, own] = [Application::start().await, Application::start().await];
+    let site = site_with(&format!(
+        "{STORES_CONFIG}{OWNER_CONFIG}{}{}[[routes]]\nsource = 'other/github'\nto = []\n",
+        setup::github_source("other", "SECRET"),
+        handler_config("handler", &global, "platform/github"),
+    ));
+    site.expect("check --offline", 0, "no problems").await;
+    let gateway = site.serve().await;
+    let client = Client::for_gateway(&gateway);
+    client.create_with_account("acme", 1).await;
+    client
+        .create("acme/destinations/app", destination(&own))
+        .await;
+    let route = json!({ "source": "platform/github", "to": ["app"] });
+    let route = client.create("acme/routes/shared", route).await;
+    assert_eq!(route["warnings"], json!([]));
+
+    gateway.assert_status(&own_event("other", "a"), 202).await;
+    for (event, expected) in [
+        (event(1, "b"), "/acme/platform_github b"),
+        (event(2, "c"), "/platform/github c"),
+        (own_event("platform", "d"), "/platform/github d"),
+    ] {
+        assert_eq!(deliver(&gateway, &global, &event).await, expected);
+        let (headers, _) = global.mock.latest_request().unwrap();
+        assert_eq!(
+            headers["ce-hookgatetenant"].to_str().ok(),
+            expected.split('/').nth(1)
+        );
+    }
+    own.mock.until_calls(1).await;
+    until_drained(&gateway).await;
+    assert_eq!(received(&own), ["/acme/platform_github b"]);
+    assert_eq!(global.mock.calls(), 3);
+}
+
+#[tokio::test]
+async fn a_source_that_a_tenant_token_could_change_does_not_feed_the_route_of_a_shared_source() {
+    for is_owner_in_file in [true, false] {
+        let handler = Application::start().await;
+        let owner = if is_owner_in_file { OWNER_CONFIG } else { "" };
+        let site = site_with(&format!(
+            "{STORES_CONFIG}{owner}{}{}",
+            setup::github_source("filed", "SECRET"),
+            handler_config("handler", &handler, "github"),
+        ));
+        let gateway = site.serve().await;
+        let client = Client::for_gateway(&gateway);
+        if !is_owner_in_file {
+            let mut shared = github_source();
+            shared["account"] = "auto".into();
+            client.create("platform", json!({})).await;
+            client.create("platform/sources/github", shared).await;
+        }
+        client.create("managed", json!({})).await;
+        let mut admin_only = github_source();
+        admin_only["max_body"] = "64KiB".into();
+        client.create("managed/sources/github", admin_only).await;
+        // A change that does not build the source again must not affect it.
+        client
+            .create("managed/sources/orders", orders_source())
+            .await;
+        client.create_with_account("acme", 1).await;
+        let created = client.create("acme/sources/github", github_source()).await;
+        if is_owner_in_file {
+            assert_contains(&created["warnings"].to_string(), "no route matches");
+        }
+
+        // The second event is routed after its source has been deleted.
+        let until_parked = async |count: u64| {
+            until("the tenant's events are parked", async || {
+                let parked = client.get("tenants/acme/parked").await;
+                let keys = parked["items"].as_array().unwrap().iter();
+                keys.filter_map(|key| key["count"].as_u64()).sum::<u64>() == count
+            })
+            .await;
+        };
+        gateway.assert_status(&own_event("acme", "a"), 202).await;
+        until_parked(1).await;
+        client.set_state("acme", "paused").await;
+        gateway.assert_status(&own_event("acme", "b"), 202).await;
+        client
+            .expect("DELETE tenants/acme/sources/github", json!({}), 204)
+            .await;
+        client.set_state("acme", "active").await;
+        until_parked(2).await;
+        client.until_history("acme", &["b", "a"]).await;
+        site.expect(
+            "routes test a --tenant acme",
+            1,
+            "a tenant token could change `acme/github`",
+        )
+        .await;
+
+        for (event, expected) in [
+            (event(1, "c"), "/acme/platform_github c"),
+            (event(2, "d"), "/platform/github d"),
+            (own_event("filed", "e"), "/filed/github e"),
+            (own_event("managed", "f"), "/managed/github f"),
+        ] {
+            assert_eq!(deliver(&gateway, &handler, &event).await, expected);
+        }
+        assert_eq!(handler.mock.calls(), 4);
+    }
+}
