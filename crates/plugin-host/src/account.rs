@@ -61,6 +61,13 @@ mod tests {
     }
 
     #[test]
+    fn json_that_a_user_has_typed_into_a_form_names_no_account() {
+        let command = "a=7&text=%7B%22a%22%3A8%7D";
+        assert_eq!(account("json:/a", command), None);
+        assert_eq!(account("json:/a|form:a", command).as_deref(), Some("7"));
+    }
+
+    #[test]
     fn a_batch_has_an_account_only_if_all_its_items_have_it() {
         let batch = |body| account("json-each:/all/*/id|json:/first", body);
         assert_eq!(

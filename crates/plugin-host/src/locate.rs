@@ -47,8 +47,9 @@ pub(crate) fn has_token(value: &str, Verification { tokens, .. }: &Verification)
                 .is_ok_and(|value| redact::contains_token(&value, tokens)))
 }
 
-/// Reads a locator. With `needs_every_item`, an item of a batch that lacks the value counts as having another one.
-fn locate(locator: &str, delivery: &Delivery, body: &Bytes, needs_every_item: bool) -> Located {
+/// Reads a locator. For an account, an item of a batch that lacks the value counts as having another one, and JSON in a form
+/// counts only if it is the only field. Beside others, it may be text that a user has typed.
+fn locate(locator: &str, delivery: &Delivery, body: &Bytes, is_account: bool) -> Located {
     let (kind, name) = locator.split_once(':').unwrap_or_default();
     let text = |value: &[u8]| Some(String::from_utf8_lossy(value).into_owned());
     let find_field = |fields: Fields<'_>| {
@@ -57,7 +58,7 @@ fn locate(locator: &str, delivery: &Delivery, body: &Bytes, needs_every_item: bo
             .filter(|(field, _)| **field == *name.as_bytes());
         Located::from_values(matching_fields.map(|(_, value)| text(value)))
     };
-    let find_in_document = |document: &[u8]| locate_in_json(document, name, needs_every_item);
+    let find_in_document = |document: &[u8]| locate_in_json(document, name, is_account);
     match kind {
         "header" => {
             let values = delivery.headers.get_all(name).iter();
@@ -70,16 +71,19 @@ fn locate(locator: &str, delivery: &Delivery, body: &Bytes, needs_every_item: bo
         "form" => find_field(form_fields(delivery, body)),
         _ if is_json(body) => find_in_document(body),
         // GitHub, Slack and Mandrill can send their JSON as a field of a form.
-        _ => form_fields(delivery, body)
-            .iter()
-            .filter(|(_, value)| is_json(value))
-            .map(|(_, value)| find_in_document(value))
-            .find(|located| *located != Located::Nothing)
-            .unwrap_or(Located::Nothing),
+        _ => match &form_fields(delivery, body)[..] {
+            [_, _, ..] if is_account => Located::Nothing,
+            fields => fields
+                .iter()
+                .filter(|(_, value)| is_json(value))
+                .map(|(_, value)| find_in_document(value))
+                .find(|located| *located != Located::Nothing)
+                .unwrap_or(Located::Nothing),
+        },
     }
 }
 
-fn locate_in_json(document: &[u8], pointer: &str, needs_every_item: bool) -> Located {
+fn locate_in_json(document: &[u8], pointer: &str, is_account: bool) -> Located {
     let mut count = 0;
     let values = json::lookup_each(document, pointer).inspect(|_| count += 1);
     let located = Located::from_values(values.map(|value| match value {
@@ -90,7 +94,7 @@ fn locate_in_json(document: &[u8], pointer: &str, needs_every_item: bool) -> Loc
     let lacks_value =
         |end: usize| json::lookup_each(document, &pointer[..end + 2]).count() != count;
     match located {
-        Located::One(_) if needs_every_item && pointer.rfind("/*/").is_some_and(lacks_value) => {
+        Located::One(_) if is_account && pointer.rfind("/*/").is_some_and(lacks_value) => {
             Located::Several
         }
         located => located,

@@ -44,13 +44,8 @@ impl Alternative {
     }
 
     /// Reads the value as [`locate`] does. Finds nothing unless all conditions hold.
-    pub(crate) fn read(
-        &self,
-        delivery: &Delivery,
-        body: &Bytes,
-        needs_every_item: bool,
-    ) -> Located {
-        let read = |locator: &str| locate(locator, delivery, body, needs_every_item);
+    pub(crate) fn read(&self, delivery: &Delivery, body: &Bytes, is_account: bool) -> Located {
+        let read = |locator: &str| locate(locator, delivery, body, is_account);
         let holds = |condition: &Condition| match (read(&condition.locator), &condition.equals) {
             (Located::One(value), Operand::Text(text)) => value == *text,
             (value @ Located::One(_), Operand::Locator(other)) => value == read(other),
