@@ -144,7 +144,7 @@ scenario('errors and warnings name fields, and have no TOML, flag or backtick', 
     ['new-destination', { name: 'c', url, retry_statuses: '200' }, /404, 409 or 3xx/],
     ['new-route', { name: 'd' }, /drop the events/],
     ['new-source', { ...source, name: 'e', 'options.header': '' }, /This field is required/],
-    ['new-source', { ...source, name: 'f' }, /the source has no “Id”/i],
+    ['new-source', { ...source, name: 'f' }, /or choose a value for “Equal deliveries”/],
   ]) {
     const response = await context.request.post(`${sample.origin}/console/tenants/acme/${path}`, { form, headers: { origin: sample.origin } });
     const read = (html) => [...new DOMParser().parseFromString(html, 'text/html').querySelectorAll('.notice, .error')].map((element) => element.textContent).join('\n');

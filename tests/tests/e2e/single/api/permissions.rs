@@ -30,7 +30,7 @@ impl LocalFleet {
             "{}[store]\nkind = 'dynamodb'\ndynamodb.table = 'claims'\n[payloads]\nurl = 's3://payloads/fleet'\n\
              [parking]\ntable = 'parking'\nregion = 'eu-central-1'\nendpoint = 'AT'\n[limits]\nscope = 'fleet'\n\
              [worker]\nadmin_listen = '127.0.0.1:{}'\ndead_letters = 'AT/000000000000/failed.fifo'\n{}{sections}",
-            queues::sections("AT") + "dead_letters = 'AT/000000000000/large-failed.fifo'\n",
+            queues::sections("AT"),
             setup::port(),
             application.tenant("acme", "")
         );
