@@ -230,7 +230,7 @@ impl Tally {
                     &mut tally.accounts,
                     &format!("{source}/{account}"),
                     |health| {
-                        health.record_success(event.queued_at);
+                        health.record_success(context.received_at);
                     },
                 );
             });

@@ -9,6 +9,9 @@ use hookgate_message::{Context, Identity};
 use ring::digest::{Context as Digest, SHA256};
 use uuid::Uuid;
 
+/// The entry of [`Filter::fields`](crate::Filter::fields) that selects a tenant's copies of an account's earlier events.
+pub const COPY_FIELD: (&str, &str) = ("copied", "true");
+
 const TIME_SHIFT: u32 = 80;
 const MAX_TIME_MS: u64 = (1 << 48) - 1;
 

@@ -30,20 +30,12 @@ const DICTIONARY: &str = concat!(
     "\n",
 );
 
-/// The schema version that added the dictionary.
-const DICTIONARY_SINCE_VERSION: i64 = 3;
-
 /// Converts messages to their stored form. It keeps its buffers between messages.
 pub(crate) struct Encoder(zstd::bulk::Compressor<'static>);
 
 impl Encoder {
-    pub fn new(schema_version: i64) -> Result<Self> {
-        let dictionary = if schema_version >= DICTIONARY_SINCE_VERSION {
-            DICTIONARY
-        } else {
-            ""
-        };
-        zstd::bulk::Compressor::with_dictionary(ZSTD_LEVEL, dictionary.as_bytes())
+    pub fn new() -> Result<Self> {
+        zstd::bulk::Compressor::with_dictionary(ZSTD_LEVEL, DICTIONARY.as_bytes())
             .and_then(|mut compressor| {
                 compressor.include_checksum(true)?;
                 Ok(Self(compressor))
@@ -78,7 +70,7 @@ pub struct Payload {
     pub sender: Option<std::net::IpAddr>,
 }
 
-fn decompress(frame: &[u8]) -> std::io::Result<Vec<u8>> {
+pub(crate) fn decompress(frame: &[u8]) -> std::io::Result<Vec<u8>> {
     let mut decompressed = Vec::new();
     zstd::Decoder::with_dictionary(frame, DICTIONARY.as_bytes())?.read_to_end(&mut decompressed)?;
     Ok(decompressed)

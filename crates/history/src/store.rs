@@ -27,18 +27,17 @@ use crate::settings::Location;
 use partitions::Partitions;
 
 /// The statements that create each version of the catalog from the one before.
-const MIGRATIONS: [&str; 3] = [
+const MIGRATIONS: [&str; 4] = [
     include_str!("store/catalog.sql"),
     include_str!("store/replays.sql"),
     // Version 3 changes only the compression of payloads.
     "INSERT INTO {schema_versions} VALUES (3, 3)",
+    // Version 4 adds the erased ranges of accounts.
+    "INSERT INTO {schema_versions} VALUES (4, 3)",
 ];
 
 /// The schema version of this release.
-const SCHEMA_VERSION: i64 = 3;
-
-/// The version to which an existing store is upgraded. The previous release may share the store, and supports no later one.
-const UPGRADE_VERSION: i64 = 2;
+const SCHEMA_VERSION: i64 = 4;
 
 /// The time that a call of a recorder may take.
 const RECORDER_TIMEOUT: Duration = Duration::from_secs(5);
@@ -72,7 +71,7 @@ impl HistoryStore {
     /// Opens a store for recording, and creates or upgrades it if necessary.
     pub fn create(location: &Location) -> Result<Self> {
         let mut store = Self::connect(location, true, RECORDER_TIMEOUT)?;
-        if store.read_version(Access::Read)? < UPGRADE_VERSION {
+        if store.read_version(Access::Read)? < SCHEMA_VERSION {
             store.read_version(Access::Exclusive)?;
         }
         Ok(store)
@@ -83,7 +82,7 @@ impl HistoryStore {
         let mut store = Self::connect(location, false, RECORDER_TIMEOUT)?;
         match store.read_version(Access::Read)? {
             0 => Ok(None),
-            UPGRADE_VERSION.. => Ok(Some(store)),
+            SCHEMA_VERSION.. => Ok(Some(store)),
             _ => Self::create(location).map(Some),
         }
     }
@@ -150,19 +149,15 @@ impl HistoryStore {
             }
             self.version = versions.int(0)?;
         }
-        if access == Access::Exclusive && self.version < UPGRADE_VERSION {
+        if access == Access::Exclusive && self.version < SCHEMA_VERSION {
             database.check_usable()?;
-            let target_version = match self.version {
-                0 => SCHEMA_VERSION,
-                _ => UPGRADE_VERSION,
-            };
             for (_, migration) in (1..)
                 .zip(MIGRATIONS)
-                .filter(|(version, _)| (self.version + 1..=target_version).contains(version))
+                .filter(|(version, _)| *version > self.version)
             {
                 database.create(Scope::Catalog, migration)?;
             }
-            self.version = target_version;
+            self.version = SCHEMA_VERSION;
         }
         database.commit()?;
         Ok(self.version)
@@ -223,7 +218,7 @@ impl HistoryStore {
             .unwrap();
         database.commit().unwrap();
         store.write(std::slice::from_ref(record)).unwrap();
-        let decompressed = zstd::decode_all(&*store.stored_payloads()[0]).unwrap();
+        let decompressed = crate::payload::decompress(&store.stored_payloads()[0]).unwrap();
         let payload = lz4_flex::block::compress_prepend_size(&decompressed);
         store
             .database
@@ -247,9 +242,18 @@ impl HistoryStore {
 
     /// Overwrites the payloads in the first partition.
     pub(crate) fn damage_payloads(&mut self) {
+        self.replace_payloads(&[0]);
+    }
+
+    pub(crate) fn schema_version(&self) -> i64 {
+        self.version
+    }
+
+    /// Stores these bytes as each payload in the first partition.
+    pub(crate) fn replace_payloads(&mut self, payload: &[u8]) {
         let update_result = self.transact(Access::Write, |database, partitions| {
             let sql = "UPDATE {payloads} SET payload = $1";
-            database.query(partitions.all()[0].scope(), sql, &[vec![0_u8].into()])
+            database.query(partitions.all()[0].scope(), sql, &[payload.to_vec().into()])
         });
         update_result.unwrap();
     }

@@ -1,5 +1,6 @@
 //! The contract that both stores pass, and the tests of the recorder. This file contains their setup.
 
+mod accounts;
 mod activity;
 mod recorder;
 mod repair;
@@ -229,25 +230,23 @@ contract! {
 
     fn a_later_schema_is_used_only_if_it_allows_this_release(site) {
         let mut store = site.store();
-        store.execute("INSERT INTO {schema_versions} VALUES (4, 3)");
+        store.execute("INSERT INTO {schema_versions} VALUES (5, 4)");
         HistoryStore::create(&site.location).unwrap();
-        store.execute("INSERT INTO {schema_versions} VALUES (5, 5)");
-        assert!(matches!(HistoryStore::create(&site.location), Err(HistoryError::Version { needed: 5, supported: 3 })));
+        store.execute("INSERT INTO {schema_versions} VALUES (6, 6)");
+        assert!(matches!(HistoryStore::create(&site.location), Err(HistoryError::Version { needed: 6, supported: 4 })));
     }
 
-    fn only_a_new_store_compresses_with_the_dictionary(site) {
-        let (first, second) = (Sample::new("a", 0), Sample::new("b", 1));
-        site.store().write(&[first.record()]).unwrap();
-        // A store that the previous release has created.
-        site.store().execute("DELETE FROM {schema_versions} WHERE version = 3");
+    fn a_recorder_upgrades_version_2_and_reads_its_payloads_without_the_dictionary(site) {
+        let sample = Sample::new("a", 0);
         let mut store = site.store();
-        store.write(&[second.record()]).unwrap();
+        store.write(&[sample.record()]).unwrap();
+        let plain = payload::decompress(&store.stored_payloads()[0]).unwrap();
+        store.replace_payloads(&zstd::encode_all(&plain[..], 0).unwrap());
+        store.execute("DELETE FROM {schema_versions} WHERE version > 2");
 
-        let [with, without] = &store.stored_payloads()[..] else { panic!("expected two payloads") };
-        assert!(with.len() + 100 < without.len(), "{} and {} bytes", with.len(), without.len());
-        assert!(zstd::decode_all(&without[..]).is_ok(), "the previous release must be able to read it");
-        let messages = store.messages(&[first.delivery, second.delivery]).unwrap();
-        assert_eq!([&messages[&first.delivery], &messages[&second.delivery]], [&first.message(), &second.message()]);
+        let mut store = site.store();
+        assert_eq!(store.schema_version(), 4);
+        assert_eq!(store.messages(&[sample.delivery]).unwrap()[&sample.delivery], sample.message());
     }
 }
 

@@ -254,18 +254,15 @@ pub(crate) async fn change(visit: Arc<Visit>) -> Result<Reply> {
 }
 
 fn replay_form(named: &NamedAccount<'_>, earlier: &EarlierEvents) -> Markup {
-    let events = earlier.events - earlier.without_body;
+    let events = earlier.replayable();
     html! {
-        @if earlier.without_body > 0 {
-            (notice("warn", &format!("{} cannot be sent", count(earlier.without_body, "event")), Some("the history has no payload for them")))
-        }
         @if earlier.already_replayed > 0 {
             (notice("warn", &format!("the tenant already has {} from an earlier replay", count(earlier.already_replayed, "event")), Some("another replay sends them again")))
         }
         @if !earlier.is_complete {
             (notice("warn", "there are too many events for one replay", Some("replay them in parts with the command hookgate accounts replay")))
         } @else if events == 0 {
-            div.card.flush { (empty_state("There are no earlier events", "The source's owner has no events of this account in the history.")) }
+            div.card.flush { (empty_state("There are no earlier events", "The source's owner has no events of this account that can be replayed.")) }
         } @else {
             form.card.stack method="post" action=(link(Some(named.tenant), "/accounts/replay")) {
                 @for (name, value) in named.fields() { input type="hidden" name=(name) value=(value); }

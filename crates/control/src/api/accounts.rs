@@ -127,12 +127,13 @@ async fn bind_account(
     Path(parameters): Path<AccountParameters>,
     call: Call,
 ) -> ApiResult<Response> {
-    let path = parameters.parse()?;
+    let mut path = parameters.parse()?;
     let account_path = path.clone();
     let change = state.change(call, &path.tenant, move |control, call, _| {
         control.bind_account(call, &account_path)
     });
     let outcome = change.await?;
+    path.exclude_deleted(&state.follower.deletions(state.control.clock.wall_ms()));
     let count = state.run_with(&state.limits.history, move |control| {
         control.with_history(|store| path.count_earlier(store, None))
     });
@@ -183,7 +184,7 @@ async fn replay_account(
     call: Call,
     JsonBody(settings): JsonBody<AccountReplaySettings>,
 ) -> ApiResult<Response> {
-    let path = parameters.parse()?;
+    let mut path = parameters.parse()?;
     let account_path = path.clone();
     let read_binding = state.run(move |control| {
         Ok((
@@ -192,15 +193,14 @@ async fn replay_account(
         ))
     });
     let (wait, warnings) = read_binding.await?;
+    // A change at another gateway may not have reached this one yet.
+    state.follower.refresh(&path.tenant).await;
+    path.exclude_deleted(&state.follower.deletions(tenant.now()));
     if call.is_dry_run {
         let count = tenant.with_history(move |store, _| path.count_earlier(store, Some(&settings)));
-        return Ok(reply::json(
-            StatusCode::OK,
-            &EarlierEvents {
-                warnings,
-                ..count.await?
-            },
-        ));
+        let mut earlier = count.await?;
+        earlier.warnings.extend(warnings);
+        return Ok(reply::json(StatusCode::OK, &earlier));
     }
     sleep(Duration::from_millis(wait)).await;
     let now = tenant.now();

@@ -2,7 +2,7 @@
 
 use std::collections::{HashMap, HashSet};
 
-use hookgate_config::problem::KeyPath;
+use hookgate_config::problem::{KeyPath, Problem};
 use hookgate_history::{AccountEvents, HistoryStore, Order, ReplayRequest, SeenAccount};
 use hookgate_message::Name;
 use hookgate_schema::api::Timestamp;
@@ -15,6 +15,7 @@ use super::call::{Call, ManagedBy, Outcome};
 use super::replays::{DEFAULT_RATE, Replay, TenantReplays};
 use super::scope::TenantScope;
 use super::tenants::Edit;
+use crate::follower::Deletion;
 use crate::model::document::{TenantConfig, TenantDocument, is_shared};
 use crate::problem::{ApiError, ApiResult, Finding};
 use crate::store::accounts::{account_key, unshared_source_warning};
@@ -90,13 +91,39 @@ pub struct EarlierEvents {
     pub events: u64,
     /// The number of them that cannot be replayed, because their bodies are not stored.
     pub without_body: u64,
+    /// The number of them that cannot be replayed, because they are older than the tenant's history. They stay with the owner.
+    #[serde(default)]
+    pub too_old: u64,
     /// The number of them that the tenant has from an earlier replay. Another replay sends them again.
     pub already_replayed: u64,
     /// False if there are more than the 10000 that one request can replay.
     pub is_complete: bool,
-    /// The problems with the tenant's routes for the source.
+    /// The events that are left out, and the problems with the tenant's routes for the source.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<Finding>,
+}
+
+impl EarlierEvents {
+    /// Returns the number of events that a replay sends.
+    pub fn replayable(&self) -> u64 {
+        self.events - self.without_body - self.too_old
+    }
+
+    /// Describes the events that a replay leaves out.
+    fn omissions(&self) -> impl Iterator<Item = String> {
+        let reasons = [
+            (self.without_body, "the history has no bodies for them"),
+            (
+                self.too_old,
+                "they are older than the events that the tenant's history keeps",
+            ),
+        ];
+        let total = self.events;
+        let reasons = reasons.into_iter().filter(|(count, _)| *count > 0);
+        reasons.map(move |(count, reason)| {
+            format!("{count} of the {total} earlier events cannot be replayed, because {reason}")
+        })
+    }
 }
 
 /// A request to replay an account's earlier events.
@@ -141,6 +168,16 @@ impl AccountPath {
         })
     }
 
+    /// Leaves out the events that belong to a deleted tenant, whose erasure may not have finished.
+    pub fn exclude_deleted(&mut self, deletions: &[Deletion]) {
+        let had_account = |deletion: &&Deletion| {
+            let accounts = deletion.former.accounts.get(&self.source);
+            accounts.is_some_and(|accounts| accounts.contains(&self.events.account))
+        };
+        let times = deletions.iter().filter(had_account);
+        self.events.since = times.map(|deletion| deletion.former.deleted_at).max();
+    }
+
     fn account(&self) -> Account {
         Account::new(&self.tenant, &self.source, &self.events.account)
     }
@@ -160,7 +197,7 @@ impl AccountPath {
 
     fn selection(&self, settings: &AccountReplaySettings) -> AccountEvents {
         AccountEvents {
-            since: settings.since.map(|time| time.0),
+            since: settings.since.map(|time| time.0).max(self.events.since),
             until: settings.until.map(|time| time.0),
             ..self.events.clone()
         }
@@ -176,13 +213,17 @@ impl AccountPath {
         let is_owner = self.tenant == events.owner.as_str();
         let limit = if is_owner { 0 } else { MAX_EARLIER_EVENTS };
         let counts = store.count_earlier(&events, &self.tenant, limit)?;
-        Ok(EarlierEvents {
+        let mut earlier = EarlierEvents {
             events: counts.events,
+            too_old: counts.too_old,
             without_body: counts.without_body,
             already_replayed: counts.copied,
             is_complete: is_owner || counts.is_complete,
             warnings: Vec::new(),
-        })
+        };
+        let warning = |message| Problem::warning(KeyPath::default(), message).into();
+        earlier.warnings = earlier.omissions().map(warning).collect();
+        Ok(earlier)
     }
 
     /// Copies the account's events from the owner to the tenant, and creates the job that sends the copies.
@@ -199,10 +240,14 @@ impl AccountPath {
                 "the account has more than {MAX_EARLIER_EVENTS} earlier events\nhint: replay them in parts, with `since` and `until`"
             )));
         }
-        if earlier_events.events == earlier_events.without_body {
+        if earlier_events.events == 0 {
             return Err(ApiError::conflict(
-                "the history has no earlier events of this account with their bodies",
+                "the history has no earlier events of this account",
             ));
+        }
+        if earlier_events.replayable() == 0 {
+            let omissions: Vec<_> = earlier_events.omissions().collect();
+            return Err(ApiError::conflict(omissions.join("; ")));
         }
         let events = self.selection(&settings);
         let (who, reason) = scope.author_and_reason(settings.reason)?;
@@ -212,7 +257,7 @@ impl AccountPath {
             .search(&filter, Order::NewestFirst, None, 1)?
             .events
             .pop();
-        TenantReplays { store, scope, now }.create(&ReplayRequest {
+        let mut job = TenantReplays { store, scope, now }.create(&ReplayRequest {
             filter,
             arrived_before: newest.map_or(0, |event| event.received_at + 1),
             rate: DEFAULT_RATE,
@@ -220,7 +265,9 @@ impl AccountPath {
             who,
             reason,
             ..ReplayRequest::default()
-        })
+        })?;
+        job.warnings.extend(earlier_events.warnings);
+        Ok(job)
     }
 }
 

@@ -6,24 +6,21 @@
 
 use std::collections::BTreeSet;
 
-use hookgate_message::{KeptNames, Message, Name, attribute};
-use serde_json::{Map, Value};
+use hookgate_message::{Message, Name, Received, attribute};
 use uuid::Uuid;
 
 use super::HistoryStore;
 use super::activity::has_tables;
+use super::ranges::{self, ADD_ERASURE, Erasures, account_marker};
 use super::search::{EventSummary, Filter, MAX_PAGE, Order, Search};
 use crate::activity::Endpoint;
-use crate::database::{Access, Scope, row};
+use crate::database::{Access, Database, Scope, row};
 use crate::error::Result;
-use crate::key;
+use crate::key::{self, COPY_FIELD};
 use crate::record::{EventRecord, Record, Step, StepKind, tenant_of};
 
 /// The name in [`Filter::fields`] that selects events by their account. It is not a JSON pointer.
 pub const ACCOUNT_FIELD: &str = "account";
-
-/// The entry of [`Filter::fields`] that selects the copies.
-pub const COPY_FIELD: (&str, &str) = ("copied", "true");
 
 /// The field of an original that has been copied. It has two values: the tenant's name, and the empty string.
 const COPIED_TO: &str = "copied-to";
@@ -44,7 +41,9 @@ pub struct SeenAccount {
 pub struct EarlierCounts {
     /// All of them.
     pub events: u64,
-    /// Those whose bodies are not stored.
+    /// Those from before the start of the tenant's history, which cannot take them.
+    pub too_old: u64,
+    /// Those of the others whose bodies are not stored.
     pub without_body: u64,
     /// Those that have been copied to the tenant.
     pub copied: u64,
@@ -99,17 +98,28 @@ fn counterpart_key(key: Uuid, tenant: &str) -> Uuid {
     Uuid::from_u128(key.as_u128() ^ u128::from(mask))
 }
 
-/// Removes the signatures that a source with `keep_signature` has kept.
-fn remove_signatures(context: &mut Map<String, Value>, kept: &KeptNames) {
-    context.remove("kept");
-    if let Some(Value::Array(headers)) = context.get_mut("headers") {
-        headers.retain(|header| !kept.is_signature(header[0].as_str().unwrap_or_default()));
+/// Adds an erased range for each of these new events that its source's owner has received for an erased account.
+pub(super) fn exclude_erased<'a>(
+    database: &mut dyn Database,
+    events: impl Iterator<Item = (Uuid, &'a Received<'a>)>,
+    erasures: &mut Erasures,
+) -> Result<()> {
+    if erasures.is_empty() {
+        return Ok(());
     }
-    if let Some(Value::String(query)) = context.get_mut("query") {
-        let pairs = query.split('&');
-        let pairs = pairs.filter(|pair| !kept.contains(pair.split('=').next().unwrap_or_default()));
-        *query = pairs.collect::<Vec<_>>().join("&");
+    let mut ranges = Vec::new();
+    for (key, event) in events {
+        if let Some(account) = event.account()
+            && erasures.covers(
+                &account_marker(event.tenant, &format!("{}/{account}", event.source)),
+                key,
+            )
+        {
+            erasures.add(event.tenant, key..=key);
+            ranges.push(row![key, key, event.tenant, key::time(key)]);
+        }
     }
+    database.write(Scope::Catalog, &[(ADD_ERASURE, ranges)])
 }
 
 /// Returns the records that mark an event as copied, and those of a tenant's copy.
@@ -125,12 +135,10 @@ fn copy_records(
         fields: [tenant, ""].map(|to| (COPIED_TO.into(), to.into())).into(),
     });
     let key = counterpart_key(original.delivery, tenant);
-    let kept_names = KeptNames::of(&message);
     message.edit_context(|context| {
         context.insert("delivery".into(), key.to_string().into());
         context.remove("tenant_version");
         context.remove("queue_epoch");
-        remove_signatures(context, &kept_names);
     });
     for (name, value) in &mut message.attributes {
         if name == attribute::SOURCE {
@@ -214,6 +222,20 @@ impl HistoryStore {
         Ok(copied_to_tenant.len() as u64)
     }
 
+    /// Removes the events whose copies would be older than the records that a tenant's history keeps. Returns their number.
+    fn retain_recent(&mut self, tenant: &str, events: &mut Vec<Uuid>) -> Result<u64> {
+        let Some(oldest) = events.iter().min() else {
+            return Ok(0);
+        };
+        let lowest = key::first_key_at(key::time(*oldest));
+        let erasures = self.transact(Access::Read, |database, _| {
+            Erasures::read(database, lowest, Uuid::max())
+        })?;
+        let count = events.len();
+        events.retain(|event| !erasures.is_trimmed(tenant, counterpart_key(*event, tenant)));
+        Ok((count - events.len()) as u64)
+    }
+
     /// Counts the events of an account that a tenant may receive, and stops soon after `limit`.
     pub fn count_earlier(
         &mut self,
@@ -229,6 +251,7 @@ impl HistoryStore {
             let mut keys = page.events.iter().map(|event| event.delivery).collect();
             counts.copied += self.retain_for(tenant, &mut keys)?;
             counts.events += keys.len() as u64;
+            counts.too_old += self.retain_recent(tenant, &mut keys)?;
             counts.without_body += (keys.len() - self.count_payloads(&keys)?) as u64;
             counts.is_complete = page.next.is_none();
             cursor = page.next;
@@ -236,7 +259,7 @@ impl HistoryStore {
         Ok(counts)
     }
 
-    /// Copies an account's events to a tenant, without their signatures. Events whose bodies are not stored are left out.
+    /// Copies an account's events to a tenant. Those that are too old for its history, or have no stored body, are left out.
     pub fn copy_to_tenant(&mut self, events: &AccountEvents, tenant: &str, now: u64) -> Result<()> {
         let filter = events.originals_filter();
         let source = Name::shared(&events.owner, &events.source);
@@ -245,7 +268,16 @@ impl HistoryStore {
             let mut page = self.search(&filter, Order::OldestFirst, cursor, MAX_PAGE)?;
             let mut keys = page.limit_to_batch();
             self.retain_for(tenant, &mut keys)?;
+            self.retain_recent(tenant, &mut keys)?;
             let mut messages = self.messages(&keys)?;
+            // An erasure that concerned a copy has erased its original too.
+            let copy_keys = messages
+                .keys()
+                .map(|key| counterpart_key(*key, tenant))
+                .collect();
+            self.transact(Access::Exclusive, |database, _| {
+                ranges::exempt(database, tenant, &copy_keys)
+            })?;
             let copies = page.events.iter().filter_map(|original| {
                 let message = messages.remove(&original.delivery)?;
                 Some(copy_records(message, original, (tenant, &source), now))
@@ -258,16 +290,19 @@ impl HistoryStore {
         }
     }
 
-    /// Erases an account's events at the owner of its source.
+    /// Erases an account's events at the owner of its source, including those that are recorded later.
     pub fn erase_account(&mut self, events: &AccountEvents, now: u64) -> Result<()> {
+        let name = format!("{}/{}", events.source, events.account);
+        let until = events.until.unwrap_or(now);
+        let marker = account_marker(events.owner.as_str(), &name);
+        let range = row![key::last_key_before(until), Uuid::nil(), &*marker, now];
+        self.delete_keys(&[], vec![range])?;
         let filter = events.originals_filter();
         self.erase_each(&filter, |store, event, changed| {
             store
                 .delete_event(&event.delivery.to_string(), &filter, now, changed)
                 .map(drop)
         })?;
-        let name = format!("{}/{}", events.source, events.account);
-        let until = events.until.unwrap_or(now);
         let values = row![
             Endpoint::Account as i64,
             events.owner.as_str(),

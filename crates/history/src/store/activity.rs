@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::HistoryStore;
-use super::ranges::Erasures;
+use super::ranges::{Erasures, account_marker};
 use crate::activity::{Counts, Endpoint, Health, MINUTE, Tally, measure};
 use crate::database::{Access, Database, Row, Scope, row};
 use crate::error::Result;
@@ -120,7 +120,10 @@ fn count_rows(tally: &Tally, is_erased: impl Fn(&str, u64) -> bool) -> Vec<Row> 
     .collect()
 }
 
-fn health_rows(tally: &Tally, is_wanted: impl Fn(&str, &Health) -> bool) -> Vec<Row> {
+fn health_rows(
+    tally: &Tally,
+    is_wanted: impl Fn(&str, Endpoint, &str, &Health) -> bool,
+) -> Vec<Row> {
     let mut rows = Vec::new();
     for (tenant, tenant_tally) in &tally.0 {
         for (endpoint, all) in [
@@ -130,7 +133,7 @@ fn health_rows(tally: &Tally, is_wanted: impl Fn(&str, &Health) -> bool) -> Vec<
         ] {
             rows.extend(
                 all.iter()
-                    .filter(|(_, health)| is_wanted(tenant, health))
+                    .filter(|(name, health)| is_wanted(tenant, endpoint, name, health))
                     .map(|(name, health)| {
                         row![
                             &**tenant,
@@ -191,20 +194,30 @@ impl HistoryStore {
             .0
             .values()
             .flat_map(|tenant_tally| tenant_tally.counts.keys());
-        let earliest_minute = minutes.map(|(minute, _)| *minute).min().unwrap_or(0);
+        let accounts = tally
+            .0
+            .values()
+            .flat_map(|tenant_tally| tenant_tally.accounts.values());
+        let times = minutes
+            .map(|(minute, _)| *minute)
+            .chain(accounts.map(|health| health.succeeded_at));
+        let earliest_time = times.min().unwrap_or(0);
         self.transact(Access::Write, |database, _| {
             let erasures = Erasures::read(
                 database,
-                key::first_key_at(earliest_minute),
+                key::first_key_at(earliest_time),
                 uuid::Uuid::max(),
             )?;
             let is_erased =
                 |tenant: &str, at| erasures.covers_on_request(tenant, key::first_key_at(at));
-            let is_not_erased = |tenant: &str, health: &Health| {
-                !is_erased(tenant, health.succeeded_at.max(health.failed_at))
+            let is_not_erased = |tenant: &str, endpoint, name: &str, health: &Health| {
+                let time = health.succeeded_at.max(health.failed_at);
+                !(is_erased(tenant, time)
+                    || (endpoint == Endpoint::Account
+                        && is_erased(&account_marker(tenant, name), time)))
             };
-            let failures = health_rows(tally, |tenant, health| {
-                health.failed_at != 0 && is_not_erased(tenant, health)
+            let failures = health_rows(tally, |tenant, endpoint, name, health| {
+                health.failed_at != 0 && is_not_erased(tenant, endpoint, name, health)
             });
             database.write(
                 Scope::Catalog,

@@ -54,10 +54,7 @@ impl HistoryStore {
         let event = Received::read(message).map_err(|_| HistoryError::Damaged)?;
         let key = key::from_context(&event.context);
         // Compressing takes long, and must not hold up other writers.
-        let rows = vec![row![
-            key,
-            Encoder::new(self.version)?.encode(message, &event.body)?
-        ]];
+        let rows = vec![row![key, Encoder::new()?.encode(message, &event.body)?]];
         let insert = [(
             "INSERT INTO {payloads} {values} ON CONFLICT DO NOTHING",
             rows,

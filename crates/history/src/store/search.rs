@@ -13,7 +13,6 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use super::HistoryStore;
-use super::accounts::COPY_FIELD;
 use super::gaps::{self, Gap};
 use super::partitions::Partitions;
 use super::rejections::RejectionFilter;
@@ -362,7 +361,7 @@ impl Filter {
 /// Returns the condition that excludes an event of a shared source's owner if `conditions` also select a tenant's copy of it.
 /// The inner `e` is that copy, which has the same time and so is in the same partition.
 fn has_no_selected_copy(conditions: &str) -> String {
-    let term = key::field_term(COPY_FIELD.0, COPY_FIELD.1);
+    let term = key::field_term(key::COPY_FIELD.0, key::COPY_FIELD.1);
     format!(
         " AND (SELECT 1 FROM {{events}} o WHERE o.event = e.event AND (
              SELECT 1 FROM {{events}} e WHERE e.id_term = o.id_term AND e.effect = o.effect

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use hookgate_message::{METADATA_ONLY, Received};
 use uuid::Uuid;
 
-use super::accounts::ACCOUNT_FIELD;
+use super::accounts::{self, ACCOUNT_FIELD};
 use super::ranges::Erasures;
 use super::{HistoryStore, notifications};
 use crate::database::{Access, Database, Row, Scope, row};
@@ -272,7 +272,7 @@ impl HistoryStore {
             return Ok(());
         };
         self.database.check_space()?;
-        let mut encoder = Encoder::new(self.version)?;
+        let mut encoder = Encoder::new()?;
         self.transact(Access::Write, |database, partitions| {
             let mut erasures = Erasures::read(database, lowest, highest)?;
             let all_records = records.iter().map(|keyed| keyed.record);
@@ -280,6 +280,7 @@ impl HistoryStore {
             let events = records
                 .iter()
                 .filter_map(|record| Some((record.key, record.event.as_ref()?)));
+            accounts::exclude_erased(database, events.clone(), &mut erasures)?;
             notifications::exclude_erased(database, events, &mut erasures)?;
             let mut batches = BTreeMap::<i64, Batch<'_>>::new();
             for KeyedRecord {

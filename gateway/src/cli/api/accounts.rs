@@ -130,7 +130,7 @@ impl ReplayArgs {
             let body = client.call(Method::POST, &format!("{path}?dry_run=true"), &settings)?;
             let earlier_events: EarlierEvents = parse(body.clone())?;
             return client.print(&body, out, |out| {
-                let events = count_with_noun(earlier_events.events - earlier_events.without_body, "event");
+                let events = count_with_noun(earlier_events.replayable(), "event");
                 if earlier_events.is_complete {
                     writeln!(out, "would replay {events}")?;
                 } else {
