@@ -14,7 +14,7 @@ use std::time::Duration;
 use axum::http::HeaderName;
 use delivery::DeliveryHost;
 use hookgate_config::problem::Problem;
-use hookgate_schema::{QueueAssignment, SourceSettings};
+use hookgate_schema::{BoundAccounts, QueueAssignment, SourceSettings};
 use hookgate_sql::Location;
 use ingest::IngestHost;
 use ipnet::IpNet;
@@ -140,6 +140,13 @@ pub trait Host:
 
     /// Replaces a tenant in this process. Calls never overlap.
     fn apply(&self, change: TenantChange);
+
+    /// Reports a reading of the store, after its changes have been applied. `started_at` is its start on the monotonic
+    /// clock, or `None` if it has failed.
+    fn report_reading(&self, _started_at: Option<Duration>) {}
+
+    /// Replaces the tenants that could not be applied, with the accounts that the store gives them.
+    fn set_unapplied_tenants(&self, _tenants: &BTreeMap<String, BoundAccounts>) {}
 
     /// Returns whether the next [`Self::apply`] can keep these objects of a tenant as they are running.
     fn can_keep(&self, _tenant: &str, _objects: &SkippedObjects) -> bool {

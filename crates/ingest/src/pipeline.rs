@@ -62,7 +62,9 @@ use tokio::time::{Instant, timeout};
 
 use crate::outcome::Outcome;
 use crate::pressure::{self, Pressure};
-use crate::tenants::{ClaimOutage, ReadySource, SilentSource, Source, Tenants};
+use crate::tenants::{
+    BindingSnapshot, BindingStatus, ClaimOutage, ReadySource, SilentSource, Source, Tenants,
+};
 use acceptor::Acceptor;
 use event::PendingEvent;
 use identify::{AuthenticatedDelivery, Identifier};
@@ -82,6 +84,8 @@ pub type DeliveryResource = Arc<dyn Send + Sync>;
 pub struct Gateway<B> {
     /// The current tenants and their sources.
     pub tenants: ArcSwap<Tenants>,
+    /// How far the bindings in `tenants` can be trusted. It is updated after them.
+    pub binding_status: ArcSwap<BindingStatus>,
     /// The sources that are silent in the whole fleet, by name.
     pub silent_sources: ArcSwap<Vec<SilentSource>>,
     /// Signals that a recovery has been requested at this gateway.
@@ -109,6 +113,10 @@ pub struct Gateway<B> {
 
 /// How long a large body may wait for a plugin thread, or for the memory to encode it.
 const LARGE_PLUGIN_WAIT: Duration = Duration::from_secs(30);
+
+/// Explains why an event has no tenant yet.
+const UNDECIDED: &str =
+    "the account's tenant is not known, because the control store or that tenant cannot be read";
 
 /// The settings of a [`Gateway`] that cannot change once it runs.
 pub struct GatewayBuilder<B> {
@@ -172,6 +180,7 @@ impl<B: Backend> GatewayBuilder<B> {
         );
         Gateway {
             tenants: ArcSwap::default(),
+            binding_status: ArcSwap::default(),
             silent_sources: ArcSwap::default(),
             recovery_requests: watch::Sender::new(()),
             backend,
@@ -295,7 +304,7 @@ impl<B: Backend> Gateway<B> {
             verified,
             arrived,
             resource,
-            tenants: is_shared.then(|| self.tenants.load_full()),
+            bindings: is_shared.then(|| self.bindings()),
             is_fetched: false,
         };
         let identify_result = if is_large {
@@ -320,6 +329,11 @@ impl<B: Backend> Gateway<B> {
         outcome
     }
 
+    fn bindings(&self) -> BindingSnapshot {
+        let status = self.binding_status.load_full();
+        BindingSnapshot::new(status, self.tenants.load_full(), &*self.clock)
+    }
+
     /// Queues an event, or spills it if that fails and its source allows it. An event is also spilled while earlier ones wait
     /// in the spill, even if the source's `overload` has changed since.
     async fn queue_or_spill(
@@ -327,11 +341,26 @@ impl<B: Backend> Gateway<B> {
         source: &Source,
         mut pending: PendingEvent,
     ) -> Outcome {
-        let is_blocked = self.spill.index.must_spill(
-            pending.names(),
-            &pending.group,
-            pending.delivery.received_at,
-        );
+        let index = &self.spill.index;
+        // The usual case takes no lock.
+        let has_spilled = index.has_own_entries();
+        if has_spilled
+            && let Some((lane, group)) = pending.undecided_lane()
+            && index.has_group(&lane, &group)
+        {
+            pending.is_undecided = true;
+        } else if pending.is_undecided && !source.policy.spills {
+            return self
+                .log
+                .reject_temporarily(source, &pending.delivery, "undecided", UNDECIDED);
+        }
+        let is_blocked = pending.is_undecided
+            || (has_spilled
+                && index.must_spill(
+                    &pending.lane(),
+                    &pending.group,
+                    pending.delivery.received_at,
+                ));
         if !is_blocked {
             let deadline = pending.deadline;
             if !source.policy.spills {

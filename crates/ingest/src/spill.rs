@@ -21,15 +21,46 @@ pub const DAMAGED_SUFFIX: &str = ".damaged";
 /// The minimum size with which an event counts against `max_spill`, which therefore also bounds the index.
 const MIN_CHARGED_BYTES: u64 = 4 << 10;
 
-/// The age of a source's oldest event, in milliseconds, below which its drain has caught up.
+/// The age of a lane's oldest event, in milliseconds, below which its drain has caught up.
 const CAUGHT_UP_AGE_MS: u64 = 1000;
 
 /// The time in milliseconds after which a listed object is added even if its time of receipt is still in the future, as it is
 /// after the clock was set back.
 const MAX_DEFERRAL_MS: u64 = 30_000;
 
-/// The names of a tenant and its source, which may be another tenant's shared source.
-pub type SourceNames = (Name, Name);
+/// The ending of an undecided event's object.
+const UNDECIDED_SUFFIX: &str = ".undecided";
+
+/// A sequence of spilled events, which drains independently of the others.
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+pub struct Lane {
+    /// The tenant against whose limits the events count.
+    pub tenant: Name,
+    /// The tenant's source, which may be another tenant's shared source.
+    pub source: Name,
+    /// For the undecided events of a shared source: a digest of their account. Each account has a lane of its own, so that
+    /// a tenant that is unreadable or over its limits delays no other.
+    account: Option<u64>,
+}
+
+impl Lane {
+    /// Returns the lane of a tenant's events from a source.
+    pub fn new((tenant, source): (&Name, &Name)) -> Self {
+        Self {
+            tenant: tenant.clone(),
+            source: source.clone(),
+            account: None,
+        }
+    }
+
+    /// Returns the lane of an account's undecided events at a shared source.
+    pub fn undecided(source: (&Name, &Name), account: &str) -> Self {
+        Self {
+            account: Some(key_digest(account)),
+            ..Self::new(source)
+        }
+    }
+}
 
 /// A spilled event.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -42,10 +73,10 @@ pub struct SpillEntry {
     pub size: u64,
 }
 
-/// Returns the value of [`SpillEntry::group`].
-pub fn group_digest(group: &str) -> u64 {
+/// Returns the digest of a group or an account, as it appears in an object's key.
+pub fn key_digest(text: &str) -> u64 {
     u64::from_be_bytes(
-        sha256(group.as_bytes())
+        sha256(text.as_bytes())
             .first_chunk()
             .copied()
             .unwrap_or_default(),
@@ -54,25 +85,38 @@ pub fn group_digest(group: &str) -> u64 {
 
 impl SpillEntry {
     /// Returns the object's key.
-    pub fn key(&self, (tenant, source): &SourceNames) -> String {
+    pub fn key(&self, lane: &Lane) -> String {
+        let Lane {
+            tenant,
+            source,
+            account,
+        } = lane;
+        let account = account.map(|account| format!(".{account:016x}{UNDECIDED_SUFFIX}"));
         format!(
-            "{SPILL_PREFIX}{tenant}/{source}/{}.{:016x}",
-            self.delivery, self.group
+            "{SPILL_PREFIX}{tenant}/{source}/{}.{:016x}{}",
+            self.delivery,
+            self.group,
+            account.unwrap_or_default()
         )
     }
 
-    fn parse(object: &ListedObject) -> Option<(SourceNames, Self)> {
+    fn parse(object: &ListedObject) -> Option<(Lane, Self)> {
+        let parse_digest = |text: &str| u64::from_str_radix(text, 16).ok();
         let mut key_parts = object.key.strip_prefix(SPILL_PREFIX)?.split(['/', '.']);
-        let names = (
-            Name::new(key_parts.next()?)?,
-            Name::of_source(key_parts.next()?)?,
-        );
+        let tenant = Name::new(key_parts.next()?)?;
+        let source = Name::of_source(key_parts.next()?)?;
         let entry = Self {
             delivery: key_parts.next()?.parse().ok()?,
-            group: u64::from_str_radix(key_parts.next()?, 16).ok()?,
+            group: parse_digest(key_parts.next()?)?,
             size: object.size,
         };
-        (entry.key(&names) == object.key).then_some((names, entry))
+        let account = key_parts.next().and_then(parse_digest);
+        let lane = Lane {
+            tenant,
+            source,
+            account,
+        };
+        (entry.key(&lane) == object.key).then_some((lane, entry))
     }
 
     /// Returns the time of receipt in milliseconds since the Unix epoch, which is the first 48 bits of a version 7 UUID.
@@ -112,7 +156,7 @@ impl SpillStatus {
 }
 
 #[derive(Default)]
-struct SourceSpill {
+struct LaneState {
     /// Each entry, and whether this gateway's later events must stay behind it.
     entries: BTreeMap<Uuid, (SpillEntry, bool)>,
     /// The number of such entries in each group.
@@ -121,7 +165,7 @@ struct SourceSpill {
     is_draining: bool,
 }
 
-impl SourceSpill {
+impl LaneState {
     fn oldest_age_ms(&self, now: u64) -> u64 {
         self.entries
             .values()
@@ -132,10 +176,10 @@ impl SourceSpill {
 
 #[derive(Default)]
 struct IndexState {
-    /// A source stays until its task has found it empty, so that it never has two tasks.
-    sources: HashMap<SourceNames, SourceSpill>,
-    /// The sources that have no task yet.
-    new_sources: Vec<SourceNames>,
+    /// A lane stays until its task has found it empty, so that it never has two tasks.
+    lanes: HashMap<Lane, LaneState>,
+    /// The lanes that have no task yet.
+    new_lanes: Vec<Lane>,
     /// The bytes of each tenant, including those that are being written.
     used: HashMap<Name, u64>,
     /// The newest delivery that a listing has left out, and the time limit of that listing.
@@ -161,7 +205,7 @@ impl IndexState {
 #[derive(Default)]
 pub struct SpillIndex {
     state: Mutex<IndexState>,
-    /// The number of this gateway's own entries. While there are none, a delivery takes no lock.
+    /// The number of this gateway's own entries.
     local_count: AtomicUsize,
     added: Notify,
 }
@@ -171,30 +215,36 @@ impl SpillIndex {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Returns whether a new event must go behind the events that this gateway has spilled for its source.
+    /// Returns whether any event is in the spill that this gateway's later events may have to stay behind. Takes no lock.
+    pub fn has_own_entries(&self) -> bool {
+        self.local_count.load(SeqCst) > 0
+    }
+
+    /// Returns whether a new event must go behind the events that this gateway has spilled to its lane.
     ///
     /// Under steady load some event is always in the spill, which would therefore never end. Once the drain has caught up,
     /// an event waits only behind those of its own group.
-    pub fn must_spill(&self, (tenant, source): (&Name, &Name), group: &str, now: u64) -> bool {
-        self.local_count.load(SeqCst) > 0
-            && self
-                .state()
-                .sources
-                .get(&(tenant.clone(), source.clone()))
-                .is_some_and(|spill| {
-                    !spill.own_groups.is_empty()
-                        && (!spill.is_draining
-                            || spill.oldest_age_ms(now) >= CAUGHT_UP_AGE_MS
-                            || spill.own_groups.contains_key(&group_digest(group)))
-                })
+    pub fn must_spill(&self, lane: &Lane, group: &str, now: u64) -> bool {
+        self.state().lanes.get(lane).is_some_and(|spill| {
+            !spill.own_groups.is_empty()
+                && (!spill.is_draining
+                    || spill.oldest_age_ms(now) >= CAUGHT_UP_AGE_MS
+                    || spill.own_groups.contains_key(&key_digest(group)))
+        })
     }
 
-    /// Returns whether the spill has an event of this group that later ones must stay behind.
-    pub fn has_group(&self, (tenant, source): (&Name, &Name), group: &str) -> bool {
+    /// Returns whether a lane has an event of this group that later ones must stay behind.
+    pub fn has_group(&self, lane: &Lane, group: &str) -> bool {
         let state = self.state();
-        let source_spill = state.sources.get(&(tenant.clone(), source.clone()));
-        source_spill
-            .is_some_and(|source_spill| source_spill.own_groups.contains_key(&group_digest(group)))
+        let spill = state.lanes.get(lane);
+        spill.is_some_and(|spill| spill.own_groups.contains_key(&key_digest(group)))
+    }
+
+    /// Returns whether a lane has an event from before this position.
+    pub fn has_earlier(&self, lane: &Lane, position: Uuid) -> bool {
+        let state = self.state();
+        let spill = state.lanes.get(lane);
+        spill.is_some_and(|spill| spill.entries.range(..position).next().is_some())
     }
 
     /// Returns the id under which a delivery is spilled. It sorts after the events of earlier processes, even if the clock
@@ -221,22 +271,22 @@ impl SpillIndex {
     }
 
     /// Ends a reservation, and adds the entry if it `is_written`.
-    pub fn finish_write(&self, names: SourceNames, entry: SpillEntry, is_written: bool) {
+    pub fn finish_write(&self, lane: Lane, entry: SpillEntry, is_written: bool) {
         let mut state = self.state();
-        state.release(&names.0, entry);
+        state.release(&lane.tenant, entry);
         if is_written {
-            self.add(&mut state, names, entry, true);
+            self.add(&mut state, lane, entry, true);
         }
     }
 
-    fn add(&self, state: &mut IndexState, names: SourceNames, entry: SpillEntry, is_own: bool) {
-        let spill = state.sources.entry(names.clone()).or_insert_with(|| {
-            state.new_sources.push(names.clone());
+    fn add(&self, state: &mut IndexState, lane: Lane, entry: SpillEntry, is_own: bool) {
+        let spill = state.lanes.entry(lane.clone()).or_insert_with(|| {
+            state.new_lanes.push(lane.clone());
             self.added.notify_one();
-            SourceSpill::default()
+            LaneState::default()
         });
         let (_, was_own) = spill.entries.entry(entry.delivery).or_insert_with(|| {
-            *state.used.entry(names.0).or_default() += entry.charged_bytes();
+            *state.used.entry(lane.tenant).or_default() += entry.charged_bytes();
             (entry, false)
         });
         if is_own && !std::mem::replace(was_own, true) {
@@ -262,13 +312,13 @@ impl SpillIndex {
         if let Some(newest) = later.iter().map(|(_, entry)| entry.delivery).max() {
             self.state().deferred.get_or_insert((newest, before));
         }
-        // A source's task may take an entry as soon as it has been added.
+        // A lane's task may take an entry as soon as it has been added.
         entries.sort_unstable_by_key(|(_, entry)| entry.delivery);
         if let Some((_, newest)) = entries.last().filter(|_| is_own) {
             self.state().inherited = newest.delivery;
         }
-        for (names, entry) in entries {
-            self.add(&mut self.state(), names, entry, is_own);
+        for (lane, entry) in entries {
+            self.add(&mut self.state(), lane, entry, is_own);
         }
         self.state().damaged = objects
             .iter()
@@ -277,9 +327,9 @@ impl SpillIndex {
     }
 
     /// Removes an entry whose object no longer exists.
-    pub fn remove(&self, names: &SourceNames, delivery: Uuid) {
+    pub fn remove(&self, lane: &Lane, delivery: Uuid) {
         let mut state = self.state();
-        let Some(spill) = state.sources.get_mut(names) else {
+        let Some(spill) = state.lanes.get_mut(lane) else {
             return;
         };
         let Some((entry, is_own)) = spill.entries.remove(&delivery) else {
@@ -291,26 +341,26 @@ impl SpillIndex {
             }
             self.local_count.fetch_sub(1, SeqCst);
         }
-        state.release(&names.0, entry);
+        state.release(&lane.tenant, entry);
     }
 
-    /// Waits for sources that need a task to drain them. This method is cancel safe.
-    pub async fn new_sources(&self) -> Vec<SourceNames> {
+    /// Waits for lanes that need a task to drain them. This method is cancel safe.
+    pub async fn new_lanes(&self) -> Vec<Lane> {
         self.added.notified().await;
-        std::mem::take(&mut self.state().new_sources)
+        std::mem::take(&mut self.state().new_lanes)
     }
 
-    /// Returns up to `limit` of a source's oldest entries. If there are none, the source's task must end.
+    /// Returns up to `limit` of a lane's oldest entries. If there are none, the lane's task must end.
     ///
     /// `stuck` has entries that keep failing. Those behind them in their groups are left out, to make room for other groups.
     pub fn oldest_entries(
         &self,
-        names: &SourceNames,
+        lane: &Lane,
         limit: usize,
         stuck: &[SpillEntry],
     ) -> Vec<SpillEntry> {
         let mut state = self.state();
-        let Some(SourceSpill { entries, .. }) = state.sources.get(names) else {
+        let Some(LaneState { entries, .. }) = state.lanes.get(lane) else {
             return Vec::new();
         };
         let stuck: Vec<_> = stuck
@@ -329,14 +379,14 @@ impl SpillIndex {
             .take(limit)
             .collect();
         if movable_entries.is_empty() {
-            state.sources.remove(names);
+            state.lanes.remove(lane);
         }
         movable_entries
     }
 
-    /// Records whether the latest attempts to queue a source's events succeeded.
-    pub fn set_draining(&self, names: &SourceNames, is_draining: bool) {
-        if let Some(spill) = self.state().sources.get_mut(names) {
+    /// Records whether the latest attempts to queue a lane's events succeeded.
+    pub fn set_draining(&self, lane: &Lane, is_draining: bool) {
+        if let Some(spill) = self.state().lanes.get_mut(lane) {
             spill.is_draining = is_draining;
         }
     }
@@ -351,13 +401,13 @@ impl SpillIndex {
         let state = self.state();
         SpillStatus {
             events: state
-                .sources
+                .lanes
                 .values()
                 .map(|spill| spill.entries.len() as u64)
                 .sum(),
             bytes: state.used.values().sum(),
             oldest_seconds: state
-                .sources
+                .lanes
                 .values()
                 .map(|spill| spill.oldest_age_ms(now))
                 .max()
@@ -372,22 +422,22 @@ impl SpillIndex {
 mod tests {
     use super::*;
 
-    fn names(tenant: &str) -> SourceNames {
-        (Name::new(tenant).unwrap(), Name::new("s").unwrap())
+    fn lane_of(tenant: &str) -> Lane {
+        Lane::new((&Name::new(tenant).unwrap(), &Name::new("s").unwrap()))
     }
 
     fn entry(at: u64, group: &str) -> SpillEntry {
         SpillEntry {
             delivery: uuid::Builder::from_unix_timestamp_millis(at, &[0; 10]).into_uuid(),
-            group: group_digest(group),
+            group: key_digest(group),
             size: 1,
         }
     }
 
     fn write(index: &SpillIndex, tenant: &str, entry: SpillEntry) -> bool {
-        let has_capacity = index.reserve(&names(tenant).0, entry, 2 * MIN_CHARGED_BYTES);
+        let has_capacity = index.reserve(&lane_of(tenant).tenant, entry, 2 * MIN_CHARGED_BYTES);
         if has_capacity {
-            index.finish_write(names(tenant), entry, true);
+            index.finish_write(lane_of(tenant), entry, true);
         }
         has_capacity
     }
@@ -395,53 +445,48 @@ mod tests {
     #[test]
     fn a_source_spills_until_its_drain_has_caught_up_and_a_group_until_it_is_empty() {
         let index = SpillIndex::default();
-        let source_names = names("t");
-        let must_spill_at = |now| {
-            ["a", "b"].map(|group| index.must_spill((&source_names.0, &source_names.1), group, now))
-        };
+        let lane = lane_of("t");
+        let must_spill_at = |now| ["a", "b"].map(|group| index.must_spill(&lane, group, now));
         assert!(write(&index, "other", entry(1, "a")));
         assert_eq!(must_spill_at(10), [false, false]);
         assert!(write(&index, "t", entry(10, "a")));
         assert_eq!(must_spill_at(10), [true, true]);
-        index.set_draining(&source_names, true);
+        index.set_draining(&lane, true);
         assert_eq!(
             [must_spill_at(1009), must_spill_at(1010)],
             [[true, false], [true, true]]
         );
-        index.remove(&source_names, entry(10, "a").delivery);
+        index.remove(&lane, entry(10, "a").delivery);
         assert_eq!(must_spill_at(1010), [false, false]);
     }
 
     #[test]
     fn a_stuck_group_leaves_capacity_for_the_others_until_its_first_entry_is_gone() {
         let index = SpillIndex::default();
-        let source_names = names("t");
+        let lane = lane_of("t");
         let entries = [entry(1, "a"), entry(2, "a"), entry(3, "a"), entry(4, "b")];
         let listed_objects = entries.map(|entry| ListedObject {
-            key: entry.key(&source_names),
+            key: entry.key(&lane),
             size: 1,
         });
         index.add_listed(&listed_objects, 9, true);
         assert_eq!(
-            index.oldest_entries(&source_names, 2, &entries[..1]),
+            index.oldest_entries(&lane, 2, &entries[..1]),
             [entries[0], entries[3]]
         );
-        index.remove(&source_names, entries[0].delivery);
-        assert_eq!(
-            index.oldest_entries(&source_names, 2, &entries[..1]),
-            entries[1..3]
-        );
+        index.remove(&lane, entries[0].delivery);
+        assert_eq!(index.oldest_entries(&lane, 2, &entries[..1]), entries[1..3]);
     }
 
     #[test]
     fn the_entries_of_other_gateways_count_once_against_the_limit_and_block_nothing() {
         let index = SpillIndex::default();
-        let source_names = names("t");
+        let lane = lane_of("t");
         let keys = [20, 10, 30]
-            .map(|at| entry(at, "a").key(&source_names))
+            .map(|at| entry(at, "a").key(&lane))
             .into_iter()
             .chain([
-                entry(5, "a").key(&source_names) + DAMAGED_SUFFIX,
+                entry(5, "a").key(&lane) + DAMAGED_SUFFIX,
                 "spill/check".into(),
             ]);
         let listed_objects: Vec<_> = keys.map(|key| ListedObject { key, size: 1 }).collect();
@@ -449,7 +494,7 @@ mod tests {
             index.add_listed(&listed_objects, 30, false);
         }
         assert_eq!(
-            index.oldest_entries(&source_names, 9, &[]),
+            index.oldest_entries(&lane, 9, &[]),
             [entry(10, "a"), entry(20, "a")]
         );
         assert_eq!(
@@ -462,15 +507,15 @@ mod tests {
             }
         );
         assert!(write(&index, "other", entry(40, "a")) && !write(&index, "t", entry(40, "a")));
-        assert!(!index.must_spill((&source_names.0, &source_names.1), "a", 2010));
-        index.remove(&source_names, entry(10, "a").delivery);
+        assert!(!index.must_spill(&lane, "a", 2010));
+        index.remove(&lane, entry(10, "a").delivery);
         assert!(write(&index, "t", entry(40, "a")));
     }
 
     #[test]
     fn new_entries_follow_those_of_an_earlier_process_after_the_clock_was_set_back() {
         let index = SpillIndex::default();
-        let source = names("t");
+        let source = lane_of("t");
         let earlier = entry(3_600_000, "a");
         let key = earlier.key(&source);
         index.add_listed(&[ListedObject { key, size: 1 }], u64::MAX, true);
@@ -478,7 +523,7 @@ mod tests {
         for at in [10, 20, 3_600_001] {
             let mut new = entry(at, "a");
             new.delivery = index.position(new.delivery);
-            assert!(index.reserve(&source.0, new, u64::MAX));
+            assert!(index.reserve(&source.tenant, new, u64::MAX));
             index.finish_write(source.clone(), new, true);
             expected.push(new);
         }
@@ -488,7 +533,7 @@ mod tests {
     #[test]
     fn the_entries_of_other_gateways_are_found_after_the_clock_was_set_back() {
         let index = SpillIndex::default();
-        let source = names("t");
+        let source = lane_of("t");
         let entries = [entry(3_600_000, "a"), entry(3_600_001, "a")];
         let listed_objects = entries.map(|entry| ListedObject {
             key: entry.key(&source),

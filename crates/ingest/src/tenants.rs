@@ -4,13 +4,15 @@
 //! responds with 503 and reports the reason to the operator, without affecting other sources.
 
 mod bindings;
+mod ownership;
 mod quota;
 mod recovery;
 mod rejections;
 
 use std::collections::HashMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::AtomicU64;
+use std::sync::atomic::Ordering::{Acquire, Relaxed};
 use std::time::Duration;
 
 pub use bindings::{AccountRule, Bindings, BoundTenant, TenantAccounts};
@@ -25,6 +27,8 @@ pub use hookgate_schema::{
 use hookgate_telemetry::SourceMetrics;
 use hookgate_tls::ClientCertificateRule;
 use http::HeaderName;
+pub(crate) use ownership::{BindingSnapshot, Ownership};
+pub use ownership::{BindingStatus, StoreContact};
 pub use quota::{RateLimit, TenantLimits, TenantQuota};
 pub use recovery::{ProviderWebhook, Recovery, RecoverySettings};
 pub use rejections::RejectionRate;
@@ -100,13 +104,6 @@ impl Tenants {
     /// Returns the accounts that the configuration file binds.
     pub fn file_bindings(&self) -> Bindings {
         self.file_bindings.clone()
-    }
-
-    /// Returns the tenant to which an account of a shared source is bound.
-    pub fn bound_tenant(&self, shared_name: &Name, account: &str) -> Option<&Arc<BoundTenant>> {
-        self.file_bindings
-            .find(shared_name, account)
-            .or_else(|| self.managed_bindings.find(shared_name, account))
     }
 
     /// Returns the next snapshot, in which a tenant of the management API has these sources and accounts.
@@ -236,6 +233,11 @@ impl Source {
     /// Returns the tenant name and the source name.
     pub fn names(&self) -> (&str, &str) {
         (self.tenant.as_str(), self.name.as_str())
+    }
+
+    /// Returns [`Self::tenant_version`].
+    pub(crate) fn version(&self) -> u64 {
+        self.tenant_version.load(Acquire)
     }
 }
 

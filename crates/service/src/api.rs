@@ -14,6 +14,7 @@ use std::time::{Duration, UNIX_EPOCH};
 use hookgate_console::Console;
 use hookgate_control::{Api, ControlSettings, Follower, Host as _};
 use hookgate_ingest::pipeline::Gateway;
+use hookgate_ingest::tenants::StoreContact;
 use hookgate_listeners::readiness::{HealthProblems, Readiness};
 use hookgate_plugin_host::Sandbox;
 use hookgate_process::clock::{Clock as _, SystemClock};
@@ -77,6 +78,9 @@ impl ApiService {
             &worker.slot,
             remote_parking,
         ));
+        gateway
+            .binding_status
+            .rcu(|status| status.with_contact(StoreContact::NeverRead));
         let clock = Arc::clone(&gateway.clock);
         let metrics = gateway.telemetry.control_metrics();
         let follower = Follower::start(

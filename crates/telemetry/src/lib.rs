@@ -287,7 +287,7 @@ impl Telemetry {
         }
     }
 
-    /// Counts an accepted event of a shared source. `account` is `bound`, `unbound` or `none`.
+    /// Counts an accepted event of a shared source. `account` is `bound`, `unbound`, `undecided` or `none`.
     pub fn count_account_event(&self, source: &SourceMetrics, account: &'static str) {
         let labels = labels::AccountLabels {
             tenant: source.tenant.clone(),

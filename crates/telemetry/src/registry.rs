@@ -210,7 +210,7 @@ impl Telemetry {
         );
         registry.register(
             "account_events",
-            "Accepted events of shared sources, by whether their account is `bound`, `unbound` or `none`",
+            "Accepted events of shared sources, by whether their account is `bound`, `unbound`, `undecided` or `none`",
             self.account_events.clone(),
         );
         registry.register_with_unit(

@@ -8,6 +8,7 @@ use std::time::Instant;
 
 use hookgate_config::units::parse_duration;
 use hookgate_process::clock::SharedClock;
+use hookgate_schema::BoundAccounts;
 
 use super::plugins::PluginReplica;
 use super::snapshot::Snapshot;
@@ -16,7 +17,7 @@ use crate::error::{ControlError, ControlLoss, Result};
 use crate::host::{ControlSettings, Host, TenantChange};
 use crate::identity::ControlGuard;
 use crate::metrics::ControlMetrics;
-use crate::model::document::TenantDocument;
+use crate::model::document::{TenantDocument, is_shared};
 use crate::model::state::TenantState;
 use crate::store::ControlStore;
 use crate::store::tenants::{Head, TenantRow};
@@ -53,6 +54,8 @@ pub(super) struct Replica {
     unreadable: BTreeMap<String, String>,
     /// The tenants that are ignored, because the file defines the same name.
     shadowed: BTreeSet<String>,
+    /// The versions of the unreadable and ignored tenants, and their accounts, as the host has them.
+    unapplied: (BTreeMap<String, u64>, BTreeMap<String, BoundAccounts>),
 }
 
 /// An embedded store is on this machine's disk already.
@@ -97,6 +100,7 @@ impl Replica {
             expiries: BTreeSet::new(),
             unreadable: BTreeMap::new(),
             shadowed: BTreeSet::new(),
+            unapplied: Default::default(),
         };
         for row in snapshot_rows {
             replica.replace(&row.name.clone(), Some(row));
@@ -143,6 +147,7 @@ impl Replica {
     /// Reads and applies the changes since the last check. Returns whether the store has answered.
     pub fn check(&mut self) -> bool {
         self.checked_at = Instant::now();
+        let started_at = self.clock.monotonic();
         self.metrics.checks.inc();
         let was_connected = self.store.is_some();
         let mut changed_tenants = BTreeSet::new();
@@ -160,6 +165,9 @@ impl Replica {
         while self.expiries.first().is_some_and(|(due, _)| *due <= now) {
             changed_tenants.extend(self.expiries.pop_first().map(|(_, name)| name));
         }
+        // Owners come first, so that no tenant's source is routed before the shared sources are known.
+        let mut changed_tenants = Vec::from_iter(changed_tenants);
+        changed_tenants.sort_by_cached_key(|name| !self.is_owner(name));
         for name in changed_tenants {
             let is_outdated = self.pending.remove(&name);
             self.apply(&name, is_outdated);
@@ -174,7 +182,38 @@ impl Replica {
         self.status
             .has_loaded
             .fetch_or(self.error.is_none() || !self.rows.is_empty(), SeqCst);
+        let is_complete = self.error.is_none() && self.report_unapplied().is_ok();
+        self.host.report_reading(is_complete.then_some(started_at));
         self.error.is_none()
+    }
+
+    /// Returns whether a tenant has a shared source.
+    fn is_owner(&self, name: &str) -> bool {
+        let row = self.rows.get(name);
+        let document = row.and_then(|row| row.decrypt(&self.settings.keys).ok());
+        document.is_some_and(|document| document.sources.values().any(is_shared))
+    }
+
+    /// Tells the host which accounts belong to tenants that it does not have, so that it gives their events to nobody else.
+    fn report_unapplied(&mut self) -> Result<()> {
+        let names = self.unreadable.keys().chain(&self.shadowed);
+        let versions: BTreeMap<_, _> = names
+            .filter_map(|name| Some((name.clone(), self.rows.get(name)?.version)))
+            .collect();
+        let (old_versions, accounts) = &mut self.unapplied;
+        if let Some(store) = &self.store
+            && versions != *old_versions
+        {
+            for (name, version) in &versions {
+                if old_versions.get(name) != Some(version) {
+                    accounts.insert(name.clone(), store.accounts_of(name)?);
+                }
+            }
+            accounts.retain(|name, _| versions.contains_key(name));
+            self.host.set_unapplied_tenants(accounts);
+            *old_versions = versions;
+        }
+        Ok(())
     }
 
     fn read_changes(&mut self, changed: &mut BTreeSet<String>) -> Result<()> {

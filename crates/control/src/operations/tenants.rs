@@ -429,10 +429,11 @@ impl Control {
                     + millis(self.host.validate(&config).claim_ttl.min(MAX_RESERVATION)),
                 ..TenantRow::for_unused_name(name)
             };
-            if !config.accounts.is_empty() {
+            let accounts = self.with_store(|store| store.accounts_of(name))?;
+            if !accounts.is_empty() {
                 let former_accounts = FormerAccounts {
                     deleted_at: audit.at.0,
-                    accounts: config.accounts,
+                    accounts,
                 };
                 row.document = json!(former_accounts).to_string().into_bytes();
             }

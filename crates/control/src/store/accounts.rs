@@ -6,10 +6,11 @@
 use std::collections::{BTreeSet, HashMap};
 
 use hookgate_config::problem::{KeyPath, Problem};
+use hookgate_schema::BoundAccounts;
 use hookgate_sql::row;
 
 use super::ControlStore;
-use crate::error::Result;
+use crate::error::{ControlError, Result};
 use crate::host::ControlSettings;
 use crate::model::document::TenantDocument;
 
@@ -23,6 +24,12 @@ const LIVE_ENTRIES_SQL: &str = "SELECT substr(s.id, 2), t.name FROM {sessions} s
 /// Returns the key by which [`ControlStore::bound_accounts`] names an account.
 pub fn account_key(source: &str, account: &str) -> String {
     format!("{source}/{account}")
+}
+
+/// Reverses [`account_key`].
+fn split_account_key(key: &str) -> Option<(&str, &str)> {
+    let (index, _) = key.match_indices('/').nth(1)?;
+    Some((&key[..index], &key[index + 1..]))
 }
 
 /// Returns the warning about a source that has bound accounts, but is not shared or does not exist.
@@ -69,6 +76,23 @@ impl ControlStore {
             .transpose()
     }
 
+    /// Returns a tenant's accounts from the index, which needs no key.
+    pub(crate) fn accounts_of(&self, tenant: &str) -> Result<BoundAccounts> {
+        let mut accounts = BoundAccounts::new();
+        if self.version < FIRST_VERSION {
+            return Ok(accounts);
+        }
+        let sql = format!("{LIVE_ENTRIES_SQL} WHERE s.tenant = '@' || $1");
+        for row in self.database.query(&sql, &row![tenant].0)? {
+            let (source, account) = split_account_key(row.text(0)?).ok_or(ControlError::Damaged)?;
+            accounts
+                .entry(source.to_owned())
+                .or_default()
+                .insert(account.to_owned());
+        }
+        Ok(accounts)
+    }
+
     /// Returns whether the API has bound an account of the source `OWNER/SOURCE`.
     pub(crate) fn has_accounts_of(&self, source: &str) -> Result<bool> {
         let sql = format!("{LIVE_ENTRIES_SQL} WHERE substr(s.id, 1, length($1)) = $1 LIMIT 1");
@@ -84,7 +108,7 @@ impl ControlStore {
         let api_accounts = self.bound_accounts()?;
         let api_sources = api_accounts
             .keys()
-            .filter_map(|key| Some(&key[..key.match_indices('/').nth(1)?.0]));
+            .filter_map(|key| Some(split_account_key(key)?.0));
         let file_sources = control
             .file_tenants
             .values()

@@ -55,13 +55,16 @@ impl<B: Backend> Gateway<B> {
             verified: result.verified,
             arrived: arrived_at,
             resource: Arc::new(()),
-            tenants: Some(self.tenants.load_full()),
+            bindings: Some(self.bindings()),
             is_fetched: false,
         };
         let pending_event = self
             .identifier
             .identify(source, ready_source, authenticated)
             .map_err(|_| "it has no event id".to_owned())?;
+        if pending_event.is_undecided {
+            return Err(super::UNDECIDED.into());
+        }
         let grant = pending_event.first_grant("", received_at);
         Ok(pending_event.envelope(&grant, false).message())
     }

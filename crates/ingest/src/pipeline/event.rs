@@ -1,7 +1,6 @@
 //! An authenticated event on its way into the queue.
 
 use std::sync::Arc;
-use std::sync::atomic::Ordering::Acquire;
 use std::time::Duration;
 
 use hookgate_backend::delivery::message::{Envelope, Flags};
@@ -14,10 +13,15 @@ use tokio::time::Instant;
 
 use super::DeliveryResource;
 use super::singleflight::LeaderId;
+use crate::spill::Lane;
 use crate::tenants::{BoundTenant, SameIdPolicy, Source, TenantQuota};
 
 /// An authenticated event on its way into the queue.
 #[derive(Clone)]
+#[allow(
+    clippy::struct_excessive_bools,
+    reason = "the flags are independent of each other"
+)]
 pub(super) struct PendingEvent {
     pub(super) source: Arc<Source>,
     pub(super) delivery: Arc<Delivery>,
@@ -27,6 +31,8 @@ pub(super) struct PendingEvent {
     pub(super) account: Option<String>,
     /// Set if the account is bound.
     pub(super) recipient: Option<Recipient>,
+    /// True if the event can only be spilled, and gets its tenant when it drains.
+    pub(super) is_undecided: bool,
     pub(super) group: String,
     /// The digest of the event's content.
     pub(super) fingerprint: Fingerprint,
@@ -63,6 +69,18 @@ pub(super) struct Recipient {
 }
 
 impl Recipient {
+    pub(super) fn new(tenant: Arc<BoundTenant>, source: &Source, shared_name: &Name) -> Self {
+        let name = if tenant.name == source.tenant {
+            &source.name
+        } else {
+            shared_name
+        };
+        Self {
+            source: name.clone(),
+            tenant,
+        }
+    }
+
     pub(super) fn names(&self) -> (&Name, &Name) {
         (&self.tenant.name, &self.source)
     }
@@ -104,7 +122,23 @@ impl PendingEvent {
         self.names().0
     }
 
-    /// Returns the quota of that tenant.
+    /// Returns that tenant's lane in the spill.
+    pub(super) fn lane(&self) -> Lane {
+        Lane::new(self.names())
+    }
+
+    /// Returns the lane of the account's undecided events, and the event's group there, which is the same for any tenant.
+    pub(super) fn undecided_lane(&self) -> Option<(Lane, String)> {
+        let source = &self.source;
+        let lane = Lane::undecided((&source.tenant, &source.name), self.account.as_ref()?);
+        let ordering_key = self.event.ordering_key.as_deref();
+        Some((
+            lane,
+            self.key.group_id(source.policy.ordering, ordering_key),
+        ))
+    }
+
+    /// Returns the quota of the tenant that the event belongs to.
     pub(super) fn quota(&self) -> &TenantQuota {
         self.recipient
             .as_ref()
@@ -114,6 +148,7 @@ impl PendingEvent {
     /// Describes the event's account for the metrics.
     pub(super) fn binding_label(&self) -> &'static str {
         match (&self.account, &self.recipient) {
+            _ if self.is_undecided => "undecided",
             (_, Some(_)) => "bound",
             (Some(_), None) => "unbound",
             (None, None) => "none",
@@ -176,7 +211,7 @@ impl PendingEvent {
         let is_foreign = self.may_be_other_tenants(&grant.group);
         let recipient = self.recipient.as_ref();
         let tenant_version = recipient.map_or_else(
-            || self.source.tenant_version.load(Acquire),
+            || self.source.version(),
             |recipient| recipient.tenant.version,
         );
         Envelope {

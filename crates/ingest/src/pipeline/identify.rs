@@ -35,7 +35,8 @@ use super::unstable_ids::RecentBodies;
 use super::{DeliveryLog, DeliveryResource, MessageBuilder};
 use crate::outcome::Outcome;
 use crate::tenants::{
-    IdentityRules, NoEventId, ReadySource, RepeatPolicy, SameIdPolicy, Source, Tenants,
+    BindingSnapshot, IdentityRules, NoEventId, Ownership, ReadySource, RepeatPolicy, SameIdPolicy,
+    Source,
 };
 
 /// How a delivery relates to a previously accepted event with the same key.
@@ -57,34 +58,34 @@ pub(super) struct AuthenticatedDelivery {
     pub(super) arrived: Instant,
     pub(super) resource: DeliveryResource,
     /// The current bindings, if the source is shared.
-    pub(super) tenants: Option<Arc<Tenants>>,
+    pub(super) bindings: Option<BindingSnapshot>,
     /// Whether recovery has fetched the event.
     pub(super) is_fetched: bool,
 }
 
 impl AuthenticatedDelivery {
-    /// Returns the event's account, and the tenant to which it is bound.
-    fn account_and_recipient(
+    /// Returns the event's account, the tenant to which it is bound, and whether that is undecided.
+    fn find_recipient(
         &self,
         source: &Source,
         rules: &IdentityRules,
-    ) -> (Option<String>, Option<Recipient>) {
-        let Some((rule, tenants)) = rules.account.as_ref().zip(self.tenants.as_ref()) else {
-            return (None, None);
+    ) -> (Option<String>, Option<Recipient>, bool) {
+        let Some((rule, bindings)) = rules.account.as_ref().zip(self.bindings.as_ref()) else {
+            return (None, None, false);
         };
         let account = find_account(&rule.locator, &self.delivery, &self.verified);
-        let recipient = account
+        match account
             .as_ref()
-            .and_then(|account| tenants.bound_tenant(&rule.shared_name, account))
-            .map(|tenant| Recipient {
-                tenant: Arc::clone(tenant),
-                source: if tenant.name == source.tenant {
-                    source.name.clone()
-                } else {
-                    rule.shared_name.clone()
-                },
-            });
-        (account, recipient)
+            .map(|account| bindings.decide(&rule.shared_name, account))
+        {
+            Some(Ownership::Bound(tenant)) => (
+                account,
+                Some(Recipient::new(tenant, source, &rule.shared_name)),
+                false,
+            ),
+            Some(Ownership::Undecided) => (account, None, true),
+            Some(Ownership::Unbound) | None => (account, None, false),
+        }
     }
 
     /// Has the signatures that would also authenticate a forged body masked like tokens, unless the source keeps them.
@@ -130,7 +131,8 @@ impl Identifier {
         ready: &ReadySource,
         mut authenticated: AuthenticatedDelivery,
     ) -> Result<PendingEvent, Outcome> {
-        let (account, recipient) = authenticated.account_and_recipient(source, &ready.identity);
+        let (account, recipient, is_undecided) =
+            authenticated.find_recipient(source, &ready.identity);
         authenticated.mask_reusable_signatures(ready);
         let AuthenticatedDelivery {
             delivery,
@@ -187,6 +189,7 @@ impl Identifier {
             source: Arc::clone(source),
             account,
             recipient,
+            is_undecided,
             group: String::new(),
             response: plugin_response.unwrap_or_else(|| default_response(&key, &delivery, status)),
             fingerprint,

@@ -155,7 +155,7 @@ impl<B: Backend> Gateway<B> {
             },
             arrived: Instant::now(),
             resource: Arc::new(()),
-            tenants: None,
+            bindings: None,
             is_fetched: true,
         };
         let pending = match self.identifier.identify(source, ready, authenticated) {
@@ -163,7 +163,7 @@ impl<B: Backend> Gateway<B> {
             Err(outcome) => return outcome,
         };
         // The event's webhook may be in the spill, where it has no claim.
-        if self.spill.index.has_group(pending.names(), &pending.group) {
+        if self.spill.index.has_group(&pending.lane(), &pending.group) {
             return Outcome::InFlight;
         }
         let deadline = pending.deadline;

@@ -1,9 +1,12 @@
 //! Writes an event that cannot be queued now to the payload store, for a source with `overload = "spill"`.
 //!
+//! An undecided event, whose tenant is not known, is spilled without an attempt, and counts against the source's owner.
+//!
 //! The attempt to queue the event may still succeed afterwards. Its claim then makes the spilled copy a duplicate.
 
 mod drain;
 pub(super) mod record;
+mod undecided;
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -17,7 +20,7 @@ use super::large::CopyBudget;
 use super::offload::run_blocking;
 use super::{Gateway, MessageBuilder};
 use crate::outcome::Outcome;
-use crate::spill::{SpillEntry, SpillIndex, SpillStatus, group_digest};
+use crate::spill::{SpillEntry, SpillIndex, SpillStatus, key_digest};
 use crate::storage::StorageLedger;
 
 /// The `Retry-After` for a tenant whose spill is full, in seconds.
@@ -48,18 +51,21 @@ impl Spill {
             Ok((record::encode(&pending), pending))
         })
         .await??;
-        let (tenant, source) = pending.names();
-        let names = (tenant.clone(), source.clone());
+        let (lane, group, quota) = match pending.undecided_lane().filter(|_| pending.is_undecided) {
+            Some((lane, group)) => (lane, group, &*pending.source.quota),
+            None => (pending.lane(), pending.group.clone(), pending.quota()),
+        };
+        let tenant = &lane.tenant;
         let entry = SpillEntry {
             delivery: self.index.position(pending.delivery.id),
-            group: group_digest(&pending.group),
+            group: key_digest(&group),
             size: bytes.len() as u64,
         };
         let overloaded = |limit| Outcome::Overloaded {
             retry_after: fastrand::u64(RETRY_AFTER_SECONDS),
             limit,
         };
-        let mut limits = pending.quota().limits;
+        let mut limits = quota.limits;
         // A provider disables a shared URL for all tenants when one tenant's limit causes errors.
         limits.max_stored.take_if(|_| pending.account.is_some());
         let (max_bytes, limit) = storage
@@ -69,8 +75,8 @@ impl Spill {
             return Err(overloaded(limit));
         }
         failpoint::here(failpoint::BEFORE_SPILL);
-        let put_result = store.put(&entry.key(&names), bytes).await;
-        self.index.finish_write(names, entry, put_result.is_ok());
+        let put_result = store.put(&entry.key(&lane), bytes).await;
+        self.index.finish_write(lane, entry, put_result.is_ok());
         put_result.map_err(|_| Outcome::Unavailable)?;
         failpoint::here(failpoint::AFTER_SPILL);
         Ok(())
@@ -105,7 +111,10 @@ impl<B: Backend> Gateway<B> {
             }
             return Outcome::Accepted(pending.response);
         };
-        if is_blocked && !self.spill.index.has_group(pending.names(), &pending.group) {
+        if is_blocked
+            && !pending.is_undecided
+            && !self.spill.index.has_group(&pending.lane(), &pending.group)
+        {
             let outcome = self
                 .acceptor
                 .join(source, pending.clone(), pending.deadline)

@@ -35,6 +35,16 @@ pub struct BoundTenant {
 }
 
 impl BoundTenant {
+    /// Returns a tenant for an event that already belongs to it.
+    pub(crate) fn without_accounts(name: Name, quota: Arc<TenantQuota>, version: u64) -> Self {
+        Self {
+            name,
+            quota,
+            version,
+            accounts: Arc::default(),
+        }
+    }
+
     fn all_accounts(&self) -> impl Iterator<Item = (&Name, &String)> {
         self.accounts
             .iter()

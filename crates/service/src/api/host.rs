@@ -6,7 +6,7 @@ mod parked;
 mod plugins;
 mod recovery;
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::atomic::Ordering::Release;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError, Weak};
 use std::time::Duration;
@@ -20,12 +20,14 @@ use hookgate_control::{
 use hookgate_engine::routing::tenant::TenantMode;
 use hookgate_history::Recorder;
 use hookgate_ingest::pipeline::Gateway;
-use hookgate_ingest::tenants::{BoundTenant, Source, TenantQuota, Tenants};
+use hookgate_ingest::tenants::{
+    BindingStatus, BoundTenant, Source, StoreContact, TenantQuota, Tenants,
+};
 use hookgate_listeners::admin::WorkerSlot;
 use hookgate_plugin_host::{Plugin as _, Sandbox};
 use hookgate_providers::registry::Registry;
 use hookgate_providers::uploads::{Upload, Uploads};
-use hookgate_schema::QueueAssignment;
+use hookgate_schema::{BoundAccounts, QueueAssignment};
 use hookgate_settings::api::ApiSettings;
 use hookgate_settings::sources::PassedTrials;
 use hookgate_settings::sources::migrate_source;
@@ -62,6 +64,8 @@ pub(super) struct TenantHost {
     pub api_listener_url: OnceLock<String>,
     /// Each tenant's latest quota. It outlasts the sources, so that deleting them does not refill it.
     quotas: Mutex<HashMap<Name, Arc<TenantQuota>>>,
+    /// The names of the shared sources of each tenant that has any.
+    shared_sources: Mutex<HashMap<String, BTreeSet<String>>>,
     /// The tenants that are moving to another queue, with the times of their switches.
     pub moves: Mutex<HashMap<String, u64>>,
 }
@@ -112,6 +116,7 @@ impl TenantHost {
             listener_url: OnceLock::new(),
             api_listener_url: OnceLock::new(),
             quotas: Mutex::default(),
+            shared_sources: Mutex::default(),
             moves: Mutex::default(),
         }
     }
@@ -174,6 +179,35 @@ impl TenantHost {
             Some(queue) => moves.insert(tenant.to_owned(), queue.current.since),
             None => moves.remove(tenant),
         };
+    }
+
+    /// Changes what the gateway knows about the bindings. A worker has none, and must not decide for spilled events.
+    fn update_bindings(&self, update: impl Fn(&BindingStatus) -> BindingStatus) {
+        let role = self.context.load().active.loaded.settings.role;
+        if let Some(gateway) = self.gateway.upgrade().filter(|_| role != Role::Worker) {
+            gateway.binding_status.rcu(|status| update(status));
+        }
+    }
+
+    fn set_shared_sources(&self, config: &TenantConfig) {
+        let mut by_tenant = self
+            .shared_sources
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
+        if config.shared_sources.is_empty() {
+            by_tenant.remove(&config.name);
+        } else {
+            by_tenant.insert(config.name.clone(), config.shared_sources.clone());
+        }
+    }
+
+    /// Returns the names of the shared sources of the API's tenants.
+    fn shared_source_names(&self) -> Vec<String> {
+        let by_tenant = self
+            .shared_sources
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
+        by_tenant.values().flatten().cloned().collect()
     }
 
     fn keep_quota(&self, tenant: &Name, quota: Option<&Arc<TenantQuota>>, exists: bool) {
@@ -331,6 +365,10 @@ impl Host for TenantHost {
             .unwrap_or_default();
         let loaded = &plugins.context.active.loaded;
         let mut tenant = loaded.api_tenant(config);
+        tenant
+            .source_rules
+            .shared
+            .extend(self.shared_source_names());
         let sources = plugins.sources(config, &mut tenant, &Telemetry::default());
         loaded.tenant_plan(config, &mut tenant);
         if let Some(retention) = queue.retention {
@@ -347,6 +385,15 @@ impl Host for TenantHost {
                 .chain(loaded.settings.claim_ttl)
                 .fold(queue.claims_live, Duration::max),
         }
+    }
+
+    fn report_reading(&self, started_at: Option<Duration>) {
+        let contact = started_at.map_or(StoreContact::Lost, StoreContact::ReadAt);
+        self.update_bindings(|status| status.with_contact(contact));
+    }
+
+    fn set_unapplied_tenants(&self, tenants: &BTreeMap<String, BoundAccounts>) {
+        self.update_bindings(|status| status.with_unreadable(tenants));
     }
 
     fn can_keep(&self, tenant: &str, objects: &SkippedObjects) -> bool {
@@ -386,6 +433,7 @@ impl Host for TenantHost {
         let loaded = &plugins.context.active.loaded;
         let mut tenant = loaded.api_tenant(&config);
         let settings = std::mem::take(&mut tenant.sources);
+        self.set_shared_sources(&config);
         if let Some((recorder, api)) = self.recorder().zip(loaded.settings.api.as_ref()) {
             let retention = history_retention.or(api.default_history_retention());
             let tenant_exists = state.is_some_and(|state| !state.is_deleted());
@@ -423,6 +471,9 @@ impl Host for TenantHost {
             .filter(|_| loaded.settings.role != Role::Worker);
         if let Some((gateway, name)) = gateway.zip(Name::new(&config.name)) {
             self.assign_queue(&gateway, &config.name, queue.as_ref());
+            self.update_bindings(|status| {
+                status.with_deletion((&name, version), &former.accounts, former.deleted_at)
+            });
             let mut sources = Vec::new();
             if state.is_some_and(TenantState::is_enabled) {
                 tenant.sources = settings;

@@ -1,11 +1,11 @@
 //! Passes spilled events through the normal claim and enqueue steps, oldest first.
 //!
-//! Each source has one task. An object is deleted, and its group's next event taken, only after its claim is accepted.
+//! Each lane has one task. An object is deleted, and its group's next event taken, only after its claim is accepted.
 //! Gateways need no coordination: if two take the same event, its claim lets only one of them send it.
 
-use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -28,15 +28,15 @@ use crate::pipeline::event::PendingEvent;
 use crate::pipeline::offload::run_blocking;
 use crate::pipeline::singleflight::{FlightRole, LeaderProgress};
 use crate::pipeline::timing::Backoff;
-use crate::spill::{DAMAGED_SUFFIX, SourceNames, SpillEntry};
+use crate::spill::{DAMAGED_SUFFIX, Lane, SpillEntry};
 
-/// The number of a source's events in one round.
+/// The number of a lane's events in one round.
 const EVENTS_PER_ROUND: usize = 256;
 
-/// The number of a source's groups that are drained concurrently.
+/// The number of a lane's groups that are drained concurrently.
 const MAX_CONCURRENT_GROUPS: usize = 32;
 
-/// The maximum number of events that are being drained, from all sources.
+/// The maximum number of events that are being drained, from all lanes.
 const MAX_DRAINING_EVENTS: u32 = 256;
 
 /// After a failure only the oldest event is tried, except in every nth round, so that one group cannot stop the others.
@@ -44,6 +44,9 @@ const FULL_ROUND_EVERY: u32 = 8;
 
 /// The first delay after a failure. It is short because the failure may be the tenant's rate.
 const FIRST_DELAY: Duration = Duration::from_millis(5);
+
+/// The interval at which a lane of undecided events checks whether their tenant is known.
+const DECISION_INTERVAL: Duration = Duration::from_millis(200);
 
 /// A listing may miss an object that is written meanwhile, yet have a later one. Objects are therefore ignored unless they
 /// were received this many milliseconds before the listing began.
@@ -58,6 +61,13 @@ struct SpillDrain<B> {
     /// One permit for each byte.
     memory: Semaphore,
     max_bytes: u32,
+}
+
+/// The state of the task that drains a lane.
+struct LaneTask {
+    lane: Lane,
+    /// The account of a lane of undecided events, once one of them has been read.
+    account: OnceLock<String>,
 }
 
 struct SpilledObject<'a> {
@@ -185,14 +195,16 @@ impl<B: Backend> SpillDrain<B> {
     async fn start_tasks(self: &Arc<Self>) {
         let mut tasks = JoinSet::new();
         loop {
-            for names in self.gateway.spill.index.new_sources().await {
-                tasks.spawn(Arc::clone(self).drain_source(names));
+            for lane in self.gateway.spill.index.new_lanes().await {
+                let account = OnceLock::new();
+                tasks.spawn(Arc::clone(self).drain_lane(Arc::new(LaneTask { lane, account })));
             }
             while tasks.try_join_next().is_some() {}
         }
     }
 
-    async fn drain_source(self: Arc<Self>, names: SourceNames) {
+    async fn drain_lane(self: Arc<Self>, task: Arc<LaneTask>) {
+        let lane = &task.lane;
         let index = &self.gateway.spill.index;
         let mut failures = 1_u32;
         let mut backoff = Backoff::new(FIRST_DELAY);
@@ -200,7 +212,7 @@ impl<B: Backend> SpillDrain<B> {
         loop {
             let is_full = failures.is_multiple_of(FULL_ROUND_EVERY);
             let entries = index.oldest_entries(
-                &names,
+                lane,
                 if is_full { EVENTS_PER_ROUND } else { 1 },
                 &stuck_groups,
             );
@@ -208,8 +220,8 @@ impl<B: Backend> SpillDrain<B> {
                 return;
             };
             let groups = split_by_group(&entries);
-            let drained_count = self.drain_round(&names, &groups).await;
-            index.set_draining(&names, drained_count == entries.len());
+            let drained_count = self.drain_round(&task, &groups).await;
+            index.set_draining(lane, drained_count == entries.len());
             if drained_count > 0 {
                 (failures, backoff) = (0, Backoff::new(FIRST_DELAY));
                 continue;
@@ -223,6 +235,14 @@ impl<B: Backend> SpillDrain<B> {
             }
             failures = failures.wrapping_add(1);
             backoff.wait().await;
+            // Thousands of accounts may wait, so they do not read their events meanwhile.
+            while task
+                .account
+                .get()
+                .is_some_and(|account| !self.gateway.can_decide(lane, account))
+            {
+                sleep(DECISION_INTERVAL).await;
+            }
             // This limits the reading for attempts that fail to 4 MB/s.
             sleep(Duration::from_micros(
                 first.size.min(MAX_RECORD_BYTES.into()) / 4,
@@ -232,13 +252,13 @@ impl<B: Backend> SpillDrain<B> {
     }
 
     /// Drains groups concurrently, and starts no further group after a failure. Returns how many entries are gone.
-    async fn drain_round(&self, names: &SourceNames, groups: &[Vec<SpillEntry>]) -> usize {
+    async fn drain_round(&self, task: &Arc<LaneTask>, groups: &[Vec<SpillEntry>]) -> usize {
         let has_failed = &AtomicBool::new(false);
         let drain_group = |n: usize| async move {
             if has_failed.load(Relaxed) {
                 return 0;
             }
-            let drained = self.drain_group(names, &groups[n]).await;
+            let drained = self.drain_group(task, &groups[n]).await;
             has_failed.fetch_or(drained < groups[n].len(), Relaxed);
             drained
         };
@@ -250,61 +270,64 @@ impl<B: Backend> SpillDrain<B> {
     }
 
     /// Returns how many entries are gone. While one is being queued, the next is read and the previous one is deleted.
-    async fn drain_group(&self, names: &SourceNames, group: &[SpillEntry]) -> usize {
-        let mut next_object = Some(self.read(names, group[0]).await);
+    async fn drain_group(&self, task: &Arc<LaneTask>, group: &[SpillEntry]) -> usize {
+        let lane = &task.lane;
+        let mut next_object = Some(self.read(lane, group[0]).await);
         let mut queued_entry = None;
         let mut drained = 0;
         while let Some(object) = next_object {
             let entry = group[drained];
             let context = LogContext {
                 sender: None,
-                tenant: names.0.clone(),
-                source: names.1.clone(),
+                tenant: lane.tenant.clone(),
+                source: lane.source.clone(),
                 delivery: entry.delivery,
             };
             let step;
             (step, next_object, ()) = tokio::join!(
-                context.during(self.queue(names, entry, object)),
-                OptionFuture::from(group.get(drained + 1).map(|entry| self.read(names, *entry))),
-                self.delete(names, queued_entry.take()),
+                context.during(self.queue(task, entry, object)),
+                OptionFuture::from(group.get(drained + 1).map(|entry| self.read(lane, *entry))),
+                self.delete(lane, queued_entry.take()),
             );
             match step {
                 DrainStep::Queued => queued_entry = Some(entry),
-                DrainStep::Gone => self.gateway.spill.index.remove(names, entry.delivery),
+                DrainStep::Gone => self.gateway.spill.index.remove(lane, entry.delivery),
                 DrainStep::Failed => return drained,
             }
             drained += 1;
         }
-        self.delete(names, queued_entry).await;
+        self.delete(lane, queued_entry).await;
         drained
     }
 
-    async fn read(&self, names: &SourceNames, entry: SpillEntry) -> SpilledObject<'_> {
+    async fn read(&self, lane: &Lane, entry: SpillEntry) -> SpilledObject<'_> {
         let size = u32::try_from(entry.size)
             .unwrap_or(u32::MAX)
             .min(MAX_RECORD_BYTES);
         let permits = size.clamp(self.max_bytes / MAX_DRAINING_EVENTS, self.max_bytes);
         SpilledObject {
             _memory: self.memory.acquire_many(permits).await.ok(),
-            bytes: self.store.get(&entry.key(names), size as usize).await,
+            bytes: self.store.get(&entry.key(lane), size as usize).await,
         }
     }
 
     async fn queue(
         &self,
-        names: &SourceNames,
+        task: &Arc<LaneTask>,
         entry: SpillEntry,
         object: SpilledObject<'_>,
     ) -> DrainStep {
-        let key = entry.key(names);
+        let key = entry.key(&task.lane);
         let gateway = Arc::clone(&self.gateway);
-        let names = names.clone();
+        let task = Arc::clone(task);
         let event = match object.bytes {
             Ok(bytes) => {
                 run_blocking(bytes.len(), move || {
-                    SpillRecord::decode(bytes)?
-                        .into_event(names, &gateway)
-                        .ok_or(RecordFault::Damaged)
+                    let record = SpillRecord::decode(bytes)?;
+                    if let Some(account) = &record.undecided_account {
+                        task.account.get_or_init(|| account.clone());
+                    }
+                    record.into_event((task.lane.clone(), entry.delivery), &gateway)
                 })
                 .await
             }
@@ -322,7 +345,7 @@ impl<B: Backend> SpillDrain<B> {
                     .report_newer_spill_format(&key);
                 return DrainStep::Failed;
             }
-            Err(_) => return DrainStep::Failed,
+            Ok(Err(RecordFault::Waiting)) | Err(_) => return DrainStep::Failed,
         };
         failpoint::here(failpoint::BEFORE_UNSPILL);
         let queue_attempt = Arc::clone(&self.gateway.acceptor).queue_spilled(pending);
@@ -334,15 +357,15 @@ impl<B: Backend> SpillDrain<B> {
     }
 
     /// Retries until it succeeds, because starting again would repeat an event that has no claim.
-    async fn delete(&self, names: &SourceNames, queued: Option<SpillEntry>) {
+    async fn delete(&self, lane: &Lane, queued: Option<SpillEntry>) {
         let Some(entry) = queued else { return };
-        let key = entry.key(names);
+        let key = entry.key(lane);
         let mut backoff = Backoff::new(FIRST_DELAY);
         while self.store.delete(&key).await.is_err() {
             backoff.wait().await;
         }
         self.gateway.telemetry.payloads.drained.inc();
-        self.gateway.spill.index.remove(names, entry.delivery);
+        self.gateway.spill.index.remove(lane, entry.delivery);
     }
 
     async fn quarantine(&self, key: &str) -> DrainStep {

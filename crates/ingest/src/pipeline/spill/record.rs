@@ -1,8 +1,8 @@
 //! The stored form of a spilled event: its finished message and its identity.
 //!
-//! The first line is `hookgate-spill 1 DIGEST`, with the SHA-256 of everything after that line. The second line is JSON, and
+//! The first line is `hookgate-spill VERSION DIGEST`, with the SHA-256 of everything after that line. The second line is JSON, and
 //! the rest is the message's body. A record has all that its claim depends on, so it can be drained after its source has been
-//! changed or removed.
+//! changed or removed. Version 2 is that of undecided events, which adds `undecided_account`.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -23,14 +23,15 @@ use uuid::Uuid;
 
 use crate::pipeline::Gateway;
 use crate::pipeline::event::{PendingEvent, Recipient};
-use crate::spill::SourceNames;
+use crate::spill::Lane;
 use crate::tenants::{
     BoundTenant, ClaimOutage, InFlightPolicy, NoEventId, RepeatPolicy, SameIdPolicy, Source,
     SourceHistory, SourcePolicy, TenantQuota, UnavailableSource,
 };
 
 const MAGIC: &str = "hookgate-spill";
-const FORMAT_VERSION: u32 = 1;
+const DECIDED_VERSION: u32 = 1;
+const UNDECIDED_VERSION: u32 = 2;
 
 /// The time limit for one attempt to queue a spilled event.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(5);
@@ -44,6 +45,8 @@ pub(super) enum RecordFault {
     Damaged,
     /// A later release has written it.
     Newer,
+    /// The event is undecided, and cannot be given to its tenant yet.
+    Waiting,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -74,6 +77,9 @@ pub(super) struct SpillRecord {
     search_fields: Vec<(String, String)>,
     ttl_ms: u64,
     redelivery_after_ms: Option<u64>,
+    /// The account, if the event gets its tenant only when it drains.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub undecided_account: Option<String>,
 }
 
 pub(super) fn encode(pending: &PendingEvent) -> Bytes {
@@ -100,8 +106,14 @@ pub(super) fn encode(pending: &PendingEvent) -> Bytes {
         search_fields: pending.search_fields.clone(),
         ttl_ms: millis(pending.ttl),
         redelivery_after_ms: policy.redelivery_after.map(millis),
+        undecided_account: pending.account.clone().filter(|_| pending.is_undecided),
     };
-    let first_line = |digest: &str| format!("{MAGIC} {FORMAT_VERSION} {digest:64}\n").into_bytes();
+    let version = if pending.is_undecided {
+        UNDECIDED_VERSION
+    } else {
+        DECIDED_VERSION
+    };
+    let first_line = |digest: &str| format!("{MAGIC} {version} {digest:64}\n").into_bytes();
     let mut bytes = first_line("");
     let start = bytes.len();
     // Writing strings and numbers to a `Vec` cannot fail.
@@ -128,20 +140,15 @@ fn take_line(bytes: &mut Bytes) -> Result<Bytes, RecordFault> {
     ))
 }
 
-/// Returns the source that has the claims of a spill's events, and their recipient if that source is shared.
+/// Returns the source that has the claims of a lane's events, and their recipient if that source is shared.
 fn owner_and_recipient(
-    (tenant, source): SourceNames,
+    Lane { tenant, source, .. }: Lane,
     quota: &Arc<TenantQuota>,
-) -> (SourceNames, Option<Recipient>) {
+) -> ((Name, Name), Option<Recipient>) {
     let Some(owner) = Name::split_shared(source.as_str()) else {
         return ((tenant, source), None);
     };
-    let tenant = Arc::new(BoundTenant {
-        name: tenant,
-        quota: Arc::clone(quota),
-        version: 0,
-        accounts: Arc::default(),
-    });
+    let tenant = Arc::new(BoundTenant::without_accounts(tenant, Arc::clone(quota), 0));
     (owner, Some(Recipient { tenant, source }))
 }
 
@@ -156,8 +163,9 @@ impl SpillRecord {
             words.next().and_then(|word| word.parse().ok()),
             words.next(),
         ) {
-            (Some(MAGIC), Some(FORMAT_VERSION), Some(digest)) if digest == sha256_hex(&bytes) => {}
-            (Some(MAGIC), Some(version), _) if version > FORMAT_VERSION => {
+            (Some(MAGIC), Some(DECIDED_VERSION | UNDECIDED_VERSION), Some(digest))
+                if digest == sha256_hex(&bytes) => {}
+            (Some(MAGIC), Some(version), _) if version > UNDECIDED_VERSION => {
                 return Err(RecordFault::Newer);
             }
             _ => return Err(RecordFault::Damaged),
@@ -199,38 +207,35 @@ impl SpillRecord {
 
     /// Rebuilds the event as it was before its claim. Its tenant's current limits apply.
     pub(super) fn into_event(
-        self,
-        names: SourceNames,
+        mut self,
+        (lane, position): (Lane, Uuid),
         gateway: &Gateway<impl Backend>,
-    ) -> Option<PendingEvent> {
-        let fingerprint = Fingerprint(
-            HEXLOWER
-                .decode(self.content.as_bytes())
-                .ok()?
-                .try_into()
-                .ok()?,
-        );
-        let identity = match EventId::new(&self.id)? {
+    ) -> Result<PendingEvent, RecordFault> {
+        let digest = HEXLOWER.decode(self.content.as_bytes()).unwrap_or_default();
+        let fingerprint = Fingerprint(digest.try_into().map_err(|_| RecordFault::Damaged)?);
+        let identity = match EventId::new(&self.id).ok_or(RecordFault::Damaged)? {
             id if self.is_distinct => Identity::Distinct(id, fingerprint),
             id => Identity::Id(id),
         };
         let quota = gateway
             .tenants
             .load()
-            .quota(&names.0)
+            .quota(&lane.tenant)
             .cloned()
             .unwrap_or_default();
-        let ((tenant, name), recipient) = owner_and_recipient(names, &quota);
+        let ((tenant, name), recipient) = owner_and_recipient(lane, &quota);
+        let policy = self.policy(gateway.timing.lease_floor());
         let mut pending = PendingEvent {
             key: EventKey::new(tenant.clone(), name.clone(), identity),
-            account: None,
+            account: self.undecided_account,
             recipient,
+            is_undecided: false,
             source: Arc::new(Source {
                 state: Err(UnavailableSource {
                     is_forgeable: false,
                     reason: String::new(),
                 }),
-                policy: self.policy(gateway.timing.lease_floor()),
+                policy,
                 quota,
                 metrics: gateway.telemetry.source(&tenant, &name),
                 tenant_version: 0.into(),
@@ -274,9 +279,12 @@ impl SpillRecord {
             prepared: None,
             _resource: Arc::new(()),
         };
+        if pending.account.is_some() && !gateway.decide(&mut pending, &mut self.message, position) {
+            return Err(RecordFault::Waiting);
+        }
         gateway
             .messages
             .prepare(&mut pending, self.message, self.body_size);
-        Some(pending)
+        Ok(pending)
     }
 }

@@ -284,9 +284,10 @@ impl DeliveryHost for TenantHost {
                 input,
             )
         });
-        let (previewer, input) = build_task
+        let (mut previewer, input) = build_task
             .await
             .map_err(|_| "the preview was interrupted".to_owned())?;
+        previewer.sources.shared.extend(self.shared_source_names());
         let preview = previewer.run(&input.message, None).await?;
         Ok(describe(preview, input.config.as_ref(), MAX_PREVIEW_BODY))
     }

@@ -4,8 +4,10 @@ mod before_binding;
 mod check;
 mod fleet;
 mod limits;
+mod model;
 mod operator;
 mod selection;
+mod undecided;
 
 use hookgate_tests::sign;
 
@@ -123,10 +125,8 @@ async fn an_event_belongs_to_the_tenant_of_its_account_and_otherwise_to_the_owne
             got.get_all("ce-hookgateaccount").iter().count(),
             headers.iter().count()
         );
-        assert_eq!(
-            got.contains_key("x-hub-signature-256"),
-            expected.starts_with("/platform/")
-        );
+        assert!(got.contains_key("x-hub-signature-256"));
+        assert_eq!(text("ce-hookgatetenant"), expected.split('/').nth(1));
     }
     for (account, count) in [("bound", 2), ("unbound", 1), ("none", 1)] {
         let labels = format!(r#"tenant="platform",source="github",account="{account}""#);

@@ -1,5 +1,7 @@
 //! Tests how spilled events are claimed, with a clock that the tests control.
 
+mod undecided;
+
 use hookgate_message::Received;
 use hookgate_payloads::{PayloadLocation, PayloadStore};
 use hookgate_plugin_host::ordering::KeyLocator;

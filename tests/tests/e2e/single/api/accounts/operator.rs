@@ -155,9 +155,7 @@ async fn a_source_that_a_tenant_token_could_change_does_not_feed_the_route_of_a_
             .await;
         client.create_with_account("acme", 1).await;
         let created = client.create("acme/sources/github", github_source()).await;
-        if is_owner_in_file {
-            assert_contains(&created["warnings"].to_string(), "no route matches");
-        }
+        assert_contains(&created["warnings"].to_string(), "no route matches");
 
         // The second event is routed after its source has been deleted.
         let until_parked = async |count: u64| {

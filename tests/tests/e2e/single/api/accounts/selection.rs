@@ -26,7 +26,7 @@ impl Platform {
     async fn with_routes(routes: fn(&Application) -> String) -> Self {
         let application = Application::start().await;
         let route = routes(&application);
-        let site = site_with(&format!("{STORES_CONFIG}{route}{OWNER_CONFIG}"));
+        let site = develop::site_with_fixed_ports(&format!("{STORES_CONFIG}{route}{OWNER_CONFIG}"));
         let gateway = site.serve().await;
         let client = Client::for_gateway(&gateway);
         client.create_with_account("acme", 1).await;
@@ -218,9 +218,9 @@ async fn a_tenants_status_has_only_its_own_events_at_a_global_destination() {
         let rows = rows.map(|row| json!([row["name"], row["state"], row["backlog_events"]]));
         assert_eq!(rows.collect::<Value>(), expected, "{command}");
     }
-    for name in ["archive", "(global)"] {
+    for (name, status) in [("archive", 404), ("(global)", 400)] {
         let line = format!("POST tenants/acme/destinations/{name}/resume");
-        client.send(&token, &line, "{}".into(), 404).await;
+        client.send(&token, &line, "{}".into(), status).await;
     }
 
     for event in client.get("events").await["items"].as_array().unwrap() {
