@@ -21,7 +21,7 @@ settings! {
         /// A GitHub App's client id or app id, in place of `webhook`. Default: none.
         pub app_id: Option<String>,
         api(Inherited, String, "A GitHub App's client id or app id, in place of `webhook`."),
-        /// The time between two runs, from `"1s"` to `"1d"`. Default `"5m"`.
+        /// The time between two runs, from `"1s"` to `"1d"`. Default `"5m"`, or `"15m"` for Stripe.
         pub every: Option<Time>,
         api(Inherited, String, "The time between two runs, such as `5m`."),
         /// The maximum number of requests per second to the provider, a rate such as `"30/m"`, or 0 for no limit. Default 1.

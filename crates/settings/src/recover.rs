@@ -12,7 +12,11 @@ use http::Uri;
 use crate::problem::{KeyPath, Problem, Problems};
 use crate::secret::{Environment, SecretRef};
 
-const DEFAULT_INTERVAL: Duration = Duration::from_mins(5);
+const GITHUB_INTERVAL: Duration = Duration::from_mins(5);
+
+/// An idle run makes two reads, and a small account may make only 10,000 a month.
+const STRIPE_INTERVAL: Duration = Duration::from_mins(15);
+
 const INTERVAL_RANGE: std::ops::RangeInclusive<Duration> =
     Duration::from_secs(1)..=Duration::from_hours(24);
 
@@ -111,15 +115,23 @@ fn parse(
     source: &Source,
     directory: &Path,
 ) -> Result<UnreadRecovery, Invalid> {
-    let (webhook, default_url) = match source.plugin.as_deref() {
+    let (webhook, default_url, default_interval) = match source.plugin.as_deref() {
         Some("github") if source.redelivery == Some(Redelivery::Forward) => {
             return Err((
                 "",
                 "a redelivery that recovery requests could be forwarded as a second event\nhint: remove the source's `redelivery`",
             ));
         }
-        Some("github") => (github_webhook(table)?, "https://api.github.com"),
-        Some("stripe") => (stripe_webhook(table, source)?, "https://api.stripe.com"),
+        Some("github") => (
+            github_webhook(table)?,
+            "https://api.github.com",
+            GITHUB_INTERVAL,
+        ),
+        Some("stripe") => (
+            stripe_webhook(table, source)?,
+            "https://api.stripe.com",
+            STRIPE_INTERVAL,
+        ),
         _ => {
             return Err((
                 "",
@@ -133,7 +145,7 @@ fn parse(
             "a source with `repeat = \"deliver\"` does not remember which events have arrived",
         ));
     }
-    let interval = table.every.map_or(DEFAULT_INTERVAL, |time| time.0);
+    let interval = table.every.map_or(default_interval, |time| time.0);
     if !INTERVAL_RANGE.contains(&interval) {
         return Err(("every", "the value must be from 1s to 1d"));
     }

@@ -44,13 +44,13 @@ pub struct RecoveryStatus {
 pub struct RecoveryRun {
     /// The time at which the run was requested or scheduled.
     pub created_at: Timestamp,
-    /// The start of the period that it searches. It is never before the oldest claims.
+    /// The start of the period that it searches. Once the run has ended, it is within the provider's window and the claims' lifetime.
     pub since: Timestamp,
     /// Whether it only counts the missed events.
     pub dry_run: bool,
     /// The time at which it ended.
     pub finished_at: Option<Timestamp>,
-    /// The reason why it has failed.
+    /// The reason why it has not searched its whole period, or not recovered everything that it found.
     pub error: Option<String>,
     /// Its progress.
     pub counts: RecoveryCounts,

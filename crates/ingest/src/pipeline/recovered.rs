@@ -1,8 +1,8 @@
 //! Accepts the events that recovery has fetched from a provider, and matches them with the provider's own deliveries.
 //!
-//! A fetched body differs from the webhook's. The content of a fetched event is therefore only its API version. When a claim has
-//! other content, a fetched event takes that content as its own, and so does a webhook if the claim is that of a fetched event
-//! with its API version. It then continues as one more delivery of the claimed event, with the same idempotency key.
+//! A fetched body differs from the webhook's. The content of a fetched event is therefore only the API version that its webhook has.
+//! When a claim has other content, a fetched event takes that content as its own, and so does a webhook if the claim is that of a
+//! fetched event with its API version. It then continues as one more delivery of the claimed event, with the same idempotency key.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -30,10 +30,14 @@ fn fetched_content(body: &[u8]) -> Option<Fingerprint> {
         api_version: String,
     }
     let Versioned { api_version } = serde_json::from_slice(body).ok()?;
+    Some(version_content(&api_version))
+}
+
+fn version_content(api_version: &str) -> Fingerprint {
     // This digest is part of the claims' stored format.
-    Some(Fingerprint(crypto::sha256(
+    Fingerprint(crypto::sha256(
         format!("recovered\0{api_version}").as_bytes(),
-    )))
+    ))
 }
 
 impl PendingEvent {
@@ -136,12 +140,13 @@ impl<B: Backend> Gateway<B> {
     }
 
     /// Claims and queues an event that has been fetched from the source's provider. It is never spilled, because the provider
-    /// still has it.
+    /// still has it. `webhook_version` is the API version of its webhook, if that may differ from the body's.
     pub async fn accept_fetched(
         &self,
         source: &Arc<Source>,
         delivery: Arc<Delivery>,
         event: Event,
+        webhook_version: Option<&str>,
     ) -> Outcome {
         let Ok(ready) = &source.state else {
             return Outcome::Unavailable;
@@ -158,10 +163,13 @@ impl<B: Backend> Gateway<B> {
             bindings: None,
             is_fetched: true,
         };
-        let pending = match self.identifier.identify(source, ready, authenticated) {
+        let mut pending = match self.identifier.identify(source, ready, authenticated) {
             Ok(pending) => pending,
             Err(outcome) => return outcome,
         };
+        if let Some(version) = webhook_version {
+            pending.set_content(version_content(version));
+        }
         // The event's webhook may be in the spill, where it has no claim.
         if self.spill.index.has_group(&pending.lane(), &pending.group) {
             return Outcome::InFlight;

@@ -39,6 +39,18 @@ pub struct RecoverySettings {
     pub request_interval: Duration,
 }
 
+impl RecoverySettings {
+    /// Returns the number of days for which the provider lists events.
+    pub fn window_days(&self) -> u64 {
+        match self.webhook {
+            ProviderWebhook::Stripe(_) => 30,
+            // This path identifies GitHub Enterprise Server.
+            _ if self.api_url.ends_with("/api/v3") => 7,
+            ProviderWebhook::GitHub(_) | ProviderWebhook::GitHubApp(_) => 3,
+        }
+    }
+}
+
 /// A source's recovery.
 #[derive(Debug, Clone)]
 pub struct Recovery {

@@ -29,6 +29,9 @@ const MAX_REDELIVERIES: u32 = 6;
 /// How often the list is read for the result of a trial redelivery. The pauses double from a quarter of a second.
 const MAX_TRIAL_POLLS: u32 = 7;
 
+/// The number of refusals after which a run stops, because GitHub also refuses when it gets too many requests.
+const MAX_REFUSALS: u32 = 3;
+
 const UNREACHABLE_HINT: &str =
     "\nhint: check the webhook's URL, its secret and its recent deliveries at GitHub";
 
@@ -74,14 +77,46 @@ impl Requests {
     }
 }
 
-/// The redeliveries that this task has requested, by GUID, in case GitHub lists them late or never.
+/// The redeliveries that this task has requested, by GUID.
 #[derive(Default)]
-pub(super) struct RequestLog(HashMap<String, Requests>);
+pub(super) struct RequestLog {
+    /// GitHub may list these late or never.
+    granted: HashMap<String, Requests>,
+    /// The time of each event's latest refusal. A refusal uses up none of the event's requests.
+    refused_at: HashMap<String, u64>,
+}
+
+impl RequestLog {
+    /// Adds the unlisted requests to `missed`. Moves the refused events to the end, so that they cannot block the others.
+    fn apply(&mut self, missed: &mut [Missed], now: u64) {
+        // GitHub Enterprise Server redelivers for the longest time.
+        let is_recent = |time: u64| time + millis(Duration::from_hours(7 * 24)) > now;
+        self.granted
+            .retain(|_, requests| is_recent(requests.latest_at));
+        self.refused_at.retain(|_, time| is_recent(*time));
+        for event in &mut *missed {
+            let granted = self.granted.get(&event.first.guid).copied();
+            event.requests = event.requests.max(granted.unwrap_or_default());
+        }
+        missed.sort_by_key(|event| self.refused_at.get(&event.first.guid).copied());
+    }
+}
+
+/// GitHub's response to a request for a redelivery.
+enum Redelivery {
+    Granted,
+    /// The event is too old.
+    Impossible,
+    /// A later request may succeed.
+    Refused,
+}
 
 /// An event without a successful attempt.
 struct Missed {
     first: Attempt,
     requests: Requests,
+    /// Whether GitHub lists a redelivery that has failed.
+    has_failed_again: bool,
 }
 
 /// Returns the query of the next page. The credential is never sent to a host that a response names.
@@ -93,20 +128,32 @@ fn next_query(headers: &HeaderMap) -> Option<String> {
     Some(next_link.split_once('>')?.0.split_once('?')?.1.to_owned())
 }
 
+/// Reads a key in PEM format. In an environment variable, its line breaks are often written as `\n` or as spaces.
+fn parse_key(text: &str) -> Option<RsaKeyPair> {
+    let pem = text
+        .replace("\\r", "")
+        .replace("\\n", "\n")
+        .replace("----- ", "-----\n")
+        .replace(" -----", "\n-----");
+    match PrivateKeyDer::from_pem_slice(pem.trim_start_matches('\u{feff}').as_bytes()).ok()? {
+        PrivateKeyDer::Pkcs1(key) => RsaKeyPair::from_der(key.secret_pkcs1_der()).ok(),
+        PrivateKeyDer::Pkcs8(key) => RsaKeyPair::from_pkcs8(key.secret_pkcs8_der()).ok(),
+        _ => None,
+    }
+}
+
 pub(super) fn authenticate_as_app(
     api: &mut ProviderApi<'_>,
     app_id: &str,
 ) -> Result<(), RecoveryError> {
-    let pem = api.credential.expose();
-    let key =
-        match PrivateKeyDer::from_pem_slice(pem.strip_prefix("\u{feff}".as_bytes()).unwrap_or(pem))
-        {
-            Ok(PrivateKeyDer::Pkcs1(key)) => RsaKeyPair::from_der(key.secret_pkcs1_der()).ok(),
-            Ok(PrivateKeyDer::Pkcs8(key)) => RsaKeyPair::from_pkcs8(key.secret_pkcs8_der()).ok(),
-            _ => None,
-        };
-    let key = key.ok_or("the credential is not an RSA private key in PEM format\nhint: generate one in the app's settings")?;
-    let app_id = app_id.to_owned();
+    let key = str::from_utf8(api.credential.expose())
+        .ok()
+        .and_then(parse_key);
+    let key = key.ok_or("the credential is not an RSA private key in PEM format\nhint: use the whole file that the app's settings generate")?;
+    // GitHub can reject an app id that is sent as a string. A client id is one.
+    let app_id = app_id
+        .parse::<u64>()
+        .map_or_else(|_| json!(app_id), |id| json!(id));
     api.signer = Some(Box::new(move |now| {
         // GitHub allows ten minutes, and its clock may differ.
         let claims = json!({ "iat": now - 60, "exp": now + 480, "iss": app_id });
@@ -176,6 +223,7 @@ impl Webhook<'_, '_> {
                     {
                         missed_deliveries.push(Missed {
                             first: attempt,
+                            has_failed_again: requests.count > 0,
                             requests,
                         });
                     }
@@ -194,12 +242,18 @@ impl Webhook<'_, '_> {
         Ok((missed_deliveries, is_reachable == Some(true)))
     }
 
-    /// Returns whether an event was accepted although GitHub saw a failure, such as a timeout. The claim's key needs the body.
+    /// Returns whether an event was accepted although GitHub saw a failure, such as a timeout.
     async fn has_arrived(&mut self, attempt: &Attempt) -> Result<bool, RecoveryError> {
         // A delivery that gets 409 may be accepted afterwards.
         if (300..500).contains(&attempt.status_code) && attempt.status_code != 409 {
             return Ok(false);
         }
+        let body = self.fetch_body(attempt).await?;
+        self.run.has_arrived(&attempt.guid, body.as_bytes()).await
+    }
+
+    /// Returns an event's body, which its claim's key needs.
+    async fn fetch_body(&mut self, attempt: &Attempt) -> Result<String, RecoveryError> {
         let response = self
             .api
             .send(
@@ -212,12 +266,12 @@ impl Webhook<'_, '_> {
         let payload = parse::<AttemptDetails>(response.body())
             .ok()
             .and_then(|details| details.request.payload);
-        let body = payload.as_ref().map_or("", |payload| payload.get());
-        self.run.has_arrived(&attempt.guid, body.as_bytes()).await
+        Ok(payload
+            .map(|payload| payload.get().to_owned())
+            .unwrap_or_default())
     }
 
-    /// Returns `false` if GitHub refuses, because the event is too old or there have been too many requests.
-    async fn redeliver(&mut self, attempt: &Attempt) -> Result<bool, RecoveryError> {
+    async fn redeliver(&mut self, attempt: &Attempt) -> Result<Redelivery, RecoveryError> {
         self.run.wait_for_capacity().await?;
         let target = format!("{}/{}/attempts", self.path, attempt.id);
         match self
@@ -226,10 +280,9 @@ impl Webhook<'_, '_> {
             .await?
             .status()
         {
-            status if status.is_success() => Ok(true),
-            StatusCode::BAD_REQUEST | StatusCode::GONE | StatusCode::UNPROCESSABLE_ENTITY => {
-                Ok(false)
-            }
+            status if status.is_success() => Ok(Redelivery::Granted),
+            StatusCode::BAD_REQUEST | StatusCode::GONE => Ok(Redelivery::Impossible),
+            StatusCode::UNPROCESSABLE_ENTITY => Ok(Redelivery::Refused),
             status => Err(status_error(status)),
         }
     }
@@ -240,8 +293,17 @@ impl Webhook<'_, '_> {
         event: &Missed,
         requested_at: u64,
     ) -> Result<Option<String>, RecoveryError> {
+        let body = self.fetch_body(&event.first).await?;
         for poll in 0..MAX_TRIAL_POLLS {
             sleep(Duration::from_millis(250 << poll)).await;
+            // GitHub can take minutes to list an attempt.
+            if self
+                .run
+                .has_arrived(&event.first.guid, body.as_bytes())
+                .await?
+            {
+                return Ok(None);
+            }
             let (attempts, _) = self.fetch_page("per_page=100").await?;
             let is_new = |attempt: &&Attempt| {
                 attempt.delivered_at.0 + 1000 > requested_at.max(event.requests.latest_at)
@@ -266,6 +328,17 @@ impl Webhook<'_, '_> {
     }
 }
 
+impl Searched {
+    /// Has a later run check whether an event has arrived.
+    fn leave(&mut self, event: &Missed, every: Duration) {
+        let unfinished = Unfinished {
+            since: event.first.delivered_at.0,
+            due_at: event.requests.due_at(every),
+        };
+        self.unfinished = Unfinished::merge(self.unfinished, Some(unfinished));
+    }
+}
+
 /// `every` is the time between two scheduled runs.
 pub(super) async fn recover(
     api: &mut ProviderApi<'_>,
@@ -276,29 +349,22 @@ pub(super) async fn recover(
     let path = format!("{webhook}/deliveries");
     let mut webhook = Webhook { api, path, run };
     let (mut missed, mut is_reachable) = webhook.list_missed().await?;
-    for event in &mut missed {
-        event.requests = event
-            .requests
-            .max(log.0.get(&event.first.guid).copied().unwrap_or_default());
-    }
-    // GitHub Enterprise Server redelivers for the longest time.
-    log.0.retain(|_, requests| {
-        requests.latest_at + millis(Duration::from_hours(7 * 24)) > run.now()
-    });
+    log.apply(&mut missed, run.now());
     // While the gateway is unreachable, the first request is a trial. The events take turns, so that none uses up its requests.
     let trial_index = (0..missed.len()).min_by_key(|index| missed[*index].requests.count);
     if let Some(index) = trial_index.filter(|_| !is_reachable) {
         missed[..=index].rotate_right(1);
     }
-    let has_failed_redelivery = missed.iter().any(|event| event.requests.count > 0);
     let mut search_result = Searched::default();
+    let (mut refusals, mut failing) = (0, 0);
     for mut event in missed {
         let is_due = run.is_requested || event.requests.due_at(every) <= run.now();
         if event.requests.count >= MAX_REDELIVERIES && !run.is_requested {
             run.update_counts(|counts| counts.abandoned += 1);
             continue;
-        } else if !is_due || search_result.problem.is_some() {
+        } else if !is_due || search_result.problem.is_some() || refusals == MAX_REFUSALS {
             // It is left to a later run.
+            failing += u64::from(event.has_failed_again);
         } else if webhook.has_arrived(&event.first).await? {
             run.update_counts(|counts| counts.known += 1);
             continue;
@@ -307,32 +373,40 @@ pub(super) async fn recover(
             continue;
         } else {
             let requested_at = run.now();
-            let is_granted = webhook.redeliver(&event.first).await?;
+            let guid = event.first.guid.clone();
+            match webhook.redeliver(&event.first).await? {
+                Redelivery::Granted => run.count_recovered(),
+                Redelivery::Impossible => {
+                    run.update_counts(|counts| counts.abandoned += 1);
+                    continue;
+                }
+                Redelivery::Refused => {
+                    refusals += 1;
+                    log.refused_at.insert(guid, requested_at);
+                    search_result.leave(&event, every);
+                    continue;
+                }
+            }
             let requests = Requests {
                 count: event.requests.count + 1,
                 latest_at: requested_at,
             };
-            log.0.insert(event.first.guid.clone(), requests);
-            if is_granted {
-                run.count_recovered();
-            } else {
-                run.update_counts(|counts| counts.abandoned += 1);
-            }
-            if is_granted && !std::mem::replace(&mut is_reachable, true) {
+            log.granted.insert(guid, requests);
+            if !std::mem::replace(&mut is_reachable, true) {
                 search_result.problem = webhook.check_reachable(&event, requested_at).await?;
             }
             event.requests = requests;
         }
-        let unfinished = Unfinished {
-            since: event.first.delivered_at.0,
-            due_at: event.requests.due_at(every),
-        };
-        search_result.unfinished = Unfinished::merge(search_result.unfinished, Some(unfinished));
+        search_result.leave(&event, every);
     }
-    if !is_reachable && has_failed_redelivery && !run.only_counts {
-        search_result.problem = Some(format!(
-            "a redelivery has failed, and no delivery has succeeded since{UNREACHABLE_HINT}"
-        ));
+    if refusals > 0 {
+        let problem = "GitHub refuses to redeliver events, perhaps because of too many requests\nhint: later runs try again";
+        search_result.problem.get_or_insert(problem.into());
+    } else if failing > 0 {
+        let problem = format!(
+            "redeliveries have failed, so {failing} of the events are still missing{UNREACHABLE_HINT}"
+        );
+        search_result.problem.get_or_insert(problem);
     }
     Ok(search_result)
 }
@@ -340,6 +414,20 @@ pub(super) async fn recover(
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_key_may_be_on_one_line() {
+        let body =
+            data_encoding::BASE64_MIME.encode(include_bytes!("../../../../tests/fixtures/sns.pk8"));
+        let pem =
+            format!("\u{feff}-----BEGIN PRIVATE KEY-----\r\n{body}-----END PRIVATE KEY-----\r\n");
+        for line_break in ["\r\n", "\\n", "\\r\\n", " "] {
+            assert!(
+                parse_key(&pem.replace("\r\n", line_break)).is_some(),
+                "{line_break:?}"
+            );
+        }
+    }
 
     #[test]
     fn only_the_query_of_the_next_link_is_used() {

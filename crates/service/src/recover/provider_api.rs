@@ -28,6 +28,9 @@ const MAX_RESPONSE_BYTES: usize = 32 << 20;
 const MAX_RETRIES: u32 = 3;
 const MAX_LIMITED_RETRIES: u32 = 8;
 
+/// The number of redirects that one request follows.
+const MAX_REDIRECTS: u32 = 3;
+
 /// The longest wait for a rate limit, in seconds. GitHub's limits are per hour.
 const MAX_WAIT_SECONDS: u64 = 3660;
 
@@ -41,7 +44,12 @@ pub(super) struct ProviderApi<'a> {
     pub signer: Option<Signer>,
     client: PooledClient<Empty<Bytes>>,
     next_at: Instant,
+    /// The path of a renamed repository or organization, as a redirect has named it.
+    moved_to: Option<String>,
 }
+
+/// The part of a webhook's path that follows its repository or organization.
+const HOOKS: &str = "/hooks/";
 
 /// Returns the time for which a response asks the client to wait, if it is a rate limit. `now` is in seconds.
 fn rate_limit_delay(response: &Response<Bytes>, now: u64, retries: u32) -> Option<Duration> {
@@ -91,7 +99,7 @@ pub(super) fn status_error(status: StatusCode) -> RecoveryError {
         403 => "\nhint: give the credential access to the webhook and its events",
         404 => "\nhint: check `recover.webhook`, and that the credential has access to it",
         301 | 302 | 307 | 308 => {
-            "\nhint: the repository or organization may have been renamed; update `recover.webhook`"
+            "\nhint: a redirect is followed only within the API; update `recover.webhook` or `recover.api_url`"
         }
         _ => "",
     };
@@ -130,6 +138,7 @@ impl<'a> ProviderApi<'a> {
             signer: None,
             client: options.build(resolver.with_overrides(fetch.addresses.clone())),
             next_at: Instant::now(),
+            moved_to: None,
         })
     }
 
@@ -181,18 +190,49 @@ impl<'a> ProviderApi<'a> {
         Ok(Response::from_parts(head, body.to_bytes()))
     }
 
-    /// Returns a response that is neither a rate limit nor a temporary failure. `target` is below the API's URL.
+    /// Returns the target of a redirect below the API's URL. The credential is never sent anywhere else.
+    fn redirect_target<'r>(&self, response: &'r Response<Bytes>) -> Option<&'r str> {
+        let location = response.headers().get(header::LOCATION)?.to_str().ok()?;
+        let target = location
+            .strip_prefix(&self.settings.api_url)?
+            .strip_prefix('/');
+        target.filter(|target| response.status().is_redirection() && !target.contains(".."))
+    }
+
+    /// Like [`Self::send_with_retries`], but follows redirects within the API. Later requests go to the new place at once.
     pub async fn send(
         &mut self,
         run: &Run<'_>,
         method: Method,
         target: &str,
     ) -> Result<Response<Bytes>, RecoveryError> {
+        let mut target = match self.moved_to.as_ref().zip(target.rsplit_once(HOOKS)) {
+            Some((place, (_, rest))) => format!("{place}{HOOKS}{rest}"),
+            None => target.to_owned(),
+        };
+        for _ in 0..MAX_REDIRECTS {
+            let response = self.send_with_retries(run, &method, &target).await?;
+            let Some(next) = self.redirect_target(&response) else {
+                return Ok(response);
+            };
+            self.moved_to = next.rsplit_once(HOOKS).map(|(place, _)| place.to_owned());
+            next.clone_into(&mut target);
+        }
+        self.send_with_retries(run, &method, &target).await
+    }
+
+    /// Returns a response that is neither a rate limit nor a temporary failure. `target` is below the API's URL.
+    async fn send_with_retries(
+        &mut self,
+        run: &Run<'_>,
+        method: &Method,
+        target: &str,
+    ) -> Result<Response<Bytes>, RecoveryError> {
         let (mut failures, mut limits) = (0, 0);
         loop {
             sleep_until(self.next_at).await;
             self.next_at = Instant::now() + self.settings.request_interval;
-            let request = self.request(&method, target, run.now() / 1000)?;
+            let request = self.request(method, target, run.now() / 1000)?;
             let response = timeout(TIMEOUT, self.exchange(request)).await;
             let error = match response
                 .unwrap_or_else(|_| Err("the provider did not respond in time".into()))

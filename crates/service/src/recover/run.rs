@@ -1,25 +1,28 @@
 //! The operations of a recovery run, which adapters use to look up claims, queue fetched events, wait and report progress.
 
 use std::sync::{Arc, Mutex, PoisonError};
-use std::time::Duration;
+use std::time::{Duration, UNIX_EPOCH};
 
 use bytes::Bytes;
 use hookgate_backend::delivery::{Delivery, Event};
 use hookgate_control::{RecoveryCounts, RecoveryRun, Timestamp};
 use hookgate_ingest::outcome::Outcome;
 use hookgate_ingest::pipeline::Gateway;
-use hookgate_ingest::tenants::Source;
+use hookgate_ingest::tenants::{RecoverySettings, Source};
 use hookgate_process::clock::millis;
 use hookgate_process::log::LogContext;
 use http::{HeaderMap, HeaderValue, Method, header};
 use tokio::time::{Instant, sleep};
 use uuid::Uuid;
 
-use super::state::{Unfinished, claims_complete_since};
+use super::state::Unfinished;
 use crate::backends::Backends;
 
 /// How often a fetched event is offered to a gateway that cannot accept it, before the run fails.
 const MAX_TRIES: u32 = 5;
+
+/// The length of a gap that is not reported, so that a request for exactly the provider's window succeeds.
+const GAP_TOLERANCE_MS: u64 = 60_000;
 
 /// The reason why a run has stopped. The text is shown to the source's tenant.
 #[derive(Debug, thiserror::Error)]
@@ -38,6 +41,8 @@ pub(super) struct Searched {
     pub unfinished: Option<Unfinished>,
     /// The reason why the missed events cannot be recovered yet.
     pub problem: Option<String>,
+    /// Whether the webhook is disabled at the provider.
+    pub is_disabled: bool,
 }
 
 /// One search for the events that a source has missed from `since` to before `until`, in milliseconds since the Unix epoch.
@@ -48,21 +53,54 @@ pub(super) struct Run<'a> {
     pub until: u64,
     pub only_counts: bool,
     pub is_requested: bool,
+    /// Explains why the start of the wanted period cannot be searched.
+    gap: Option<String>,
     counts: Mutex<RecoveryCounts>,
+}
+
+/// Returns the earliest time that a run can search, and the reason for that.
+fn earliest_time(
+    gateway: &Gateway<Backends>,
+    source: &Source,
+    settings: &RecoverySettings,
+) -> (u64, String) {
+    let days = settings.window_days();
+    let window = millis(Duration::from_hours(24 * days));
+    // The events must still have their claims at the end of a long run.
+    let claims = millis(gateway.claim_ttl(source)) / 10 * 9;
+    let reason = if window <= claims {
+        format!("the provider lists events for only {days} days")
+    } else {
+        "older events may have lost their claims".into()
+    };
+    (
+        gateway.clock.wall_ms().saturating_sub(window.min(claims)),
+        reason,
+    )
+}
+
+fn format_time(time: u64) -> impl std::fmt::Display {
+    humantime::format_rfc3339_seconds(UNIX_EPOCH + Duration::from_millis(time))
 }
 
 impl<'a> Run<'a> {
     pub fn new(
         gateway: &'a Gateway<Backends>,
-        source: &'a Arc<Source>,
+        (source, settings): (&'a Arc<Source>, &RecoverySettings),
         stored: &RecoveryRun,
         until: u64,
         is_requested: bool,
     ) -> Self {
+        let (earliest, reason) = earliest_time(gateway, source, settings);
+        let gap = (stored.since.0 + GAP_TOLERANCE_MS < earliest).then(|| {
+            let [since, earliest] = [stored.since.0, earliest].map(format_time);
+            format!("the period from {since} to {earliest} cannot be searched, because {reason}")
+        });
         Self {
+            gap,
             gateway,
             source,
-            since: stored.since.0.max(claims_complete_since(gateway, source)),
+            since: stored.since.0.max(earliest),
             until,
             only_counts: stored.dry_run,
             is_requested,
@@ -80,6 +118,23 @@ impl<'a> Run<'a> {
 
     pub fn counts(&self) -> RecoveryCounts {
         *self.counts.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Describes the events that no later run can recover.
+    pub fn loss(&self) -> Option<String> {
+        let RecoveryCounts {
+            abandoned,
+            undelivered,
+            ..
+        } = self.counts();
+        let abandoned = (abandoned > 0).then(|| {
+            format!("{abandoned} of {undelivered} undelivered events since {} cannot be recovered: too old, too large, or requested too often", format_time(self.since))
+        });
+        self.gap
+            .clone()
+            .into_iter()
+            .chain(abandoned)
+            .reduce(|gap, abandoned| format!("{gap}; {abandoned}"))
     }
 
     pub fn count_recovered(&self) {
@@ -134,8 +189,14 @@ impl<'a> Run<'a> {
         lookup_result.map_err(|_| "the claim store cannot be used now".into())
     }
 
-    /// Queues a fetched event unless it has arrived, and counts it. Waits while the tenant is over a limit.
-    pub async fn accept(&self, event: Event, json: Bytes) -> Result<(), RecoveryError> {
+    /// Queues a fetched event unless it has arrived, and counts it. Waits while the tenant is over a limit. `version` is the API
+    /// version of the webhook, if that has one of its own.
+    pub async fn accept(
+        &self,
+        event: Event,
+        json: Bytes,
+        version: Option<&str>,
+    ) -> Result<(), RecoveryError> {
         if self
             .has_arrived(event.id.as_deref().unwrap_or_default(), &[])
             .await?
@@ -160,7 +221,10 @@ impl<'a> Run<'a> {
                 self.update_counts(|counts| counts.abandoned += 1);
                 return Ok(());
             }
-            match self.submit_event(event.clone(), json.clone()).await {
+            match self
+                .submit_event(event.clone(), json.clone(), version)
+                .await
+            {
                 Outcome::Accepted(_) => self.count_recovered(),
                 Outcome::Duplicate(_) => self.update_counts(|counts| counts.known += 1),
                 Outcome::TooLarge | Outcome::Rejected(_) => {
@@ -184,7 +248,7 @@ impl<'a> Run<'a> {
         }
     }
 
-    async fn submit_event(&self, event: Event, body: Bytes) -> Outcome {
+    async fn submit_event(&self, event: Event, body: Bytes, version: Option<&str>) -> Outcome {
         let source = self.current_source();
         if body.len() > source.max_body(usize::MAX) {
             return Outcome::TooLarge;
@@ -212,6 +276,7 @@ impl<'a> Run<'a> {
                 &source,
                 Arc::new(delivery),
                 event,
+                version,
             )))
             .await
     }

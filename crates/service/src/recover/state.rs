@@ -3,16 +3,15 @@
 use hookgate_control::{RecoveryCounts, RecoveryRun, RecoveryStatus, Timestamp};
 use hookgate_delivery::parking::ParkingError;
 use hookgate_engine::notify::source_records::SourceRecords;
-use hookgate_ingest::pipeline::Gateway;
-use hookgate_ingest::tenants::{RecoverySettings, Source};
-use hookgate_process::clock::millis;
+use hookgate_ingest::tenants::RecoverySettings;
 use hookgate_worker::hosted::ParkingHandle;
 use serde::{Deserialize, Serialize};
 
-use crate::backends::Backends;
-
 /// The time that each scheduled run searches again, because a provider may list an event late.
 const OVERLAP_MS: u64 = 10 * 60_000;
+
+/// The time for which scheduled runs keep reporting a loss, so that it raises an alert.
+const LOSS_REPORT_MS: u64 = 24 * 3_600_000;
 
 /// The missed events that a later run must look at again.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -44,14 +43,10 @@ pub(crate) struct RecoveryState {
     pub(super) lease: Option<(u64, u64)>,
     /// The time at which the next scheduled run is due.
     pub(super) next_at: u64,
-}
-
-/// Returns the earliest time of which all events still have their claims, also at the end of a long run.
-pub(crate) fn claims_complete_since(gateway: &Gateway<Backends>, source: &Source) -> u64 {
-    gateway
-        .clock
-        .wall_ms()
-        .saturating_sub(millis(gateway.claim_ttl(source)) / 10 * 9)
+    /// The latest loss that a scheduled run has found, and the time until which it is reported.
+    loss: Option<(String, u64)>,
+    /// The time until which the webhook may have been disabled. It is the maximum until a run has seen it enabled again.
+    disabled_until: u64,
 }
 
 fn new_run(since: u64, dry_run: bool, now: u64) -> RecoveryRun {
@@ -115,16 +110,16 @@ impl RecoveryState {
     }
 
     /// Adds a requested run. Returns `false` if there is an unfinished one.
-    pub fn request(&mut self, oldest_claim: u64, (since, dry_run): (u64, bool), now: u64) -> bool {
+    pub fn request(&mut self, (since, dry_run): (u64, bool), now: u64) -> bool {
         let is_free = self.unfinished_request().is_none();
         if is_free {
-            self.status.requested = Some(new_run(since.max(oldest_claim), dry_run, now));
+            self.status.requested = Some(new_run(since, dry_run, now));
         }
         is_free
     }
 
     /// Adds a scheduled run. It keeps the previous one's error until it ends, so that a failure is shown without a break.
-    pub(super) fn schedule(&mut self, oldest_claim: u64, now: u64) -> RecoveryRun {
+    pub(super) fn schedule(&mut self, now: u64) -> RecoveryRun {
         let time = |time: Option<Timestamp>| time.map_or(0, |time| time.0);
         let cursor = time(self.status.checked_until)
             .saturating_sub(OVERLAP_MS)
@@ -135,7 +130,7 @@ impl RecoveryState {
         let since = due_retry.map_or(cursor, |unfinished| cursor.min(unfinished.since));
         let run = RecoveryRun {
             error: self.status.scheduled.take().and_then(|run| run.error),
-            ..new_run(since.max(oldest_claim), false, now)
+            ..new_run(since, false, now)
         };
         self.status.scheduled.insert(run).clone()
     }
@@ -145,6 +140,26 @@ impl RecoveryState {
         self.status.checked_until = self.status.checked_until.max(Some(Timestamp(until)));
         self.unfinished
             .take_if(|unfinished| unfinished.due_at <= run.created_at.0);
+    }
+
+    /// Records the loss that a scheduled run has found, and returns the one to report.
+    pub(super) fn report_loss(&mut self, loss: Option<String>, now: u64) -> Option<String> {
+        let earlier = self.loss.take().filter(|(_, end)| now < *end);
+        self.loss = loss.map(|loss| (loss, now + LOSS_REPORT_MS)).or(earlier);
+        self.loss.as_ref().map(|(loss, _)| loss.clone())
+    }
+
+    /// Returns whether the webhook may have been disabled after this time.
+    pub(super) fn was_disabled_after(&self, time: u64) -> bool {
+        time < self.disabled_until
+    }
+
+    pub(super) fn set_disabled(&mut self, is_disabled: bool, now: u64) {
+        self.disabled_until = if is_disabled {
+            u64::MAX
+        } else {
+            self.disabled_until.min(now)
+        };
     }
 
     pub(super) fn add_unfinished(&mut self, unfinished: Option<Unfinished>) {
@@ -159,10 +174,10 @@ mod tests {
     const HOUR: u64 = 6 * OVERLAP_MS;
 
     #[test]
-    fn a_scheduled_run_searches_back_only_as_far_as_needed_and_allowed() {
+    fn a_scheduled_run_searches_back_only_as_far_as_needed() {
         let mut state = RecoveryState::new("we_1", 10 * HOUR);
-        let mut run = |oldest_claim: u64, now: u64, unfinished: Option<(u64, u64)>| {
-            let run = state.schedule(oldest_claim * HOUR, now * HOUR);
+        let mut run = |now: u64, unfinished: Option<(u64, u64)>| {
+            let run = state.schedule(now * HOUR);
             state.advance_cursor(&run, now * HOUR);
             state.add_unfinished(unfinished.map(|(since, due_at)| Unfinished {
                 since: since * HOUR,
@@ -170,11 +185,29 @@ mod tests {
             }));
             run.since.0
         };
-        assert_eq!(run(0, 10, None), 10 * HOUR);
-        assert_eq!(run(0, 20, Some((12, 30))), 10 * HOUR);
-        assert_eq!(run(0, 25, None), 20 * HOUR - OVERLAP_MS);
-        assert_eq!(run(0, 30, None), 12 * HOUR);
-        assert_eq!(run(0, 31, None), 30 * HOUR - OVERLAP_MS);
-        assert_eq!(run(90, 100, None), 90 * HOUR);
+        assert_eq!(run(10, None), 10 * HOUR);
+        assert_eq!(run(20, Some((12, 30))), 10 * HOUR);
+        assert_eq!(run(25, None), 20 * HOUR - OVERLAP_MS);
+        assert_eq!(run(30, None), 12 * HOUR);
+        assert_eq!(run(31, None), 30 * HOUR - OVERLAP_MS);
+    }
+
+    #[test]
+    fn a_loss_is_reported_for_a_day() {
+        let mut state = RecoveryState::default();
+        let mut report = |loss: Option<&str>, hour: u64| {
+            state
+                .report_loss(loss.map(Into::into), hour * HOUR)
+                .is_some()
+        };
+        assert_eq!(
+            [
+                report(None, 0),
+                report(Some("lost"), 1),
+                report(None, 24),
+                report(None, 25)
+            ],
+            [false, true, true, false]
+        );
     }
 }

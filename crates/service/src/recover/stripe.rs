@@ -1,6 +1,9 @@
 //! Fetches the events that Stripe has not delivered, and queues those of the endpoint's types, oldest first.
 //!
 //! Stripe lists an event if any of the account's endpoints lacks it, newest first. A first pass keeps only the pages' cursors.
+//!
+//! Stripe makes no attempt while the endpoint is disabled, so such events never count as undelivered. For that period, a scheduled
+//! run lists all events, and the claims show which are missing.
 
 use std::collections::HashSet;
 
@@ -16,8 +19,14 @@ use super::run::{RecoveryError, Run, Searched};
 /// The number of types by which Stripe can filter a list.
 const MAX_FILTER_TYPES: usize = 20;
 
+const DISABLED_PROBLEM: &str =
+    "the endpoint is disabled, so Stripe sends it no events\nhint: enable it in Stripe's dashboard";
+
 #[derive(Deserialize)]
 struct Endpoint {
+    status: Option<String>,
+    /// The version of the webhooks. Without one, they have that of the listed events.
+    api_version: Option<String>,
     enabled_events: Vec<String>,
     /// Set for the endpoint of a Connect platform's accounts.
     application: Option<String>,
@@ -48,11 +57,12 @@ impl Endpoint {
         self.has_all_types() || self.enabled_events.contains(&event.kind)
     }
 
-    /// Returns the target of the page of undelivered events that follows the event `after`.
-    fn page_target(&self, run: &Run<'_>, after: Option<&str>) -> String {
+    /// Returns the target of the page that follows the event `after`. Unless it `lists_all`, it has only undelivered events.
+    fn page_target(&self, run: &Run<'_>, lists_all: bool, after: Option<&str>) -> String {
         let mut query = form_urlencoded::Serializer::new(String::new());
         query
-            .extend_pairs([("delivery_success", "false"), ("limit", "100")])
+            .extend_pairs((!lists_all).then_some(("delivery_success", "false")))
+            .append_pair("limit", "100")
             .append_pair(
                 "created[gte]",
                 &(run.since / 1000).max(self.created).to_string(),
@@ -88,18 +98,24 @@ impl From<Listed> for Event {
     }
 }
 
+/// `was_disabled` says whether an earlier run has seen the endpoint disabled within this run's period.
 pub(super) async fn recover(
     api: &mut ProviderApi<'_>,
     id: &str,
     run: &Run<'_>,
+    was_disabled: bool,
 ) -> Result<Searched, RecoveryError> {
     let (endpoint, _): (Endpoint, _) = api.get(run, &format!("v1/webhook_endpoints/{id}")).await?;
     if endpoint.application.is_some() {
         return Err("the endpoint receives the events of connected accounts, which Stripe lists only by account".into());
     }
+    let is_disabled = endpoint.status.as_deref() == Some("disabled");
+    // A requested run may reach back to a time when another program received the endpoint's events.
+    let lists_all = (is_disabled || was_disabled) && !run.is_requested;
+    let version = endpoint.api_version.as_deref();
     let mut targets = vec![];
     let mut remaining_ids = HashSet::new();
-    let mut target = endpoint.page_target(run, None);
+    let mut target = endpoint.page_target(run, lists_all, None);
     let mut page = loop {
         let (page, _): (Page, _) = api.get(run, &target).await?;
         let events = page.events()?;
@@ -113,14 +129,18 @@ pub(super) async fn recover(
         };
         targets.push(std::mem::replace(
             &mut target,
-            endpoint.page_target(run, Some(&last.id)),
+            endpoint.page_target(run, lists_all, Some(&last.id)),
         ));
     };
     loop {
         for (event, json) in page.events()?.into_iter().rev() {
             if remaining_ids.remove(&event.id) {
-                run.accept(event.into(), Bytes::copy_from_slice(json.as_bytes()))
-                    .await?;
+                run.accept(
+                    event.into(),
+                    Bytes::copy_from_slice(json.as_bytes()),
+                    version,
+                )
+                .await?;
             }
         }
         let Some(target) = targets.pop() else {
@@ -135,8 +155,13 @@ pub(super) async fn recover(
         } else {
             let (json, _): (Box<RawValue>, _) = api.get(run, &format!("v1/events/{id}")).await?;
             let json = Bytes::copy_from_slice(json.get().as_bytes());
-            run.accept(parse::<Listed>(&json)?.into(), json).await?;
+            run.accept(parse::<Listed>(&json)?.into(), json, version)
+                .await?;
         }
     }
-    Ok(Searched::default())
+    Ok(Searched {
+        problem: is_disabled.then(|| DISABLED_PROBLEM.into()),
+        is_disabled,
+        unfinished: None,
+    })
 }

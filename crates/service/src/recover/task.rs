@@ -17,7 +17,7 @@ use tokio::time::{sleep, timeout};
 use super::github::{self, RequestLog};
 use super::provider_api::ProviderApi;
 use super::run::{RecoveryError, Run, Searched};
-use super::state::{RecoveryState, claims_complete_since};
+use super::state::RecoveryState;
 use super::stripe;
 use crate::backends::Backends;
 
@@ -143,7 +143,7 @@ impl SourceTask {
             time.checked_sub(now)
                 .filter(|wait| (1..=2 * longest).contains(wait))
         };
-        let (_, taken) = self
+        let (state, taken) = self
             .update(|state| {
                 if let Some(wait) = state
                     .lease
@@ -158,10 +158,7 @@ impl SourceTask {
                 ) {
                     (Some(run), _) => (run.clone(), true),
                     (None, Some(wait)) if !*is_first => return Err(wait),
-                    (None, _) => (
-                        state.schedule(claims_complete_since(&self.gateway, &source), now),
-                        false,
-                    ),
+                    (None, _) => (state.schedule(now), false),
                 };
                 state.lease = Some((self.id, now + LEASE_MS));
                 Ok(next_run)
@@ -173,16 +170,28 @@ impl SourceTask {
         };
         *is_first &= is_requested;
         let search_until = now.saturating_sub(interval_ms.min(millis(MAX_LAG)));
-        let run = Run::new(&self.gateway, &source, &stored, search_until, is_requested);
+        let run = Run::new(
+            &self.gateway,
+            (&source, &self.recovery.settings),
+            &stored,
+            search_until,
+            is_requested,
+        );
+        let was_disabled = state.was_disabled_after(run.since);
         let result = tokio::select! {
-            result = self.search(&run, log) => result,
+            result = self.search(&run, log, was_disabled) => result,
             lost = self.renew_lease(&run) => return lost.map(|()| LEASE_RENEWAL_INTERVAL),
         };
         self.finish(&run, stored, result).await?;
         Ok(Duration::ZERO)
     }
 
-    async fn search(&self, run: &Run<'_>, log: &mut RequestLog) -> Result<Searched, RecoveryError> {
+    async fn search(
+        &self,
+        run: &Run<'_>,
+        log: &mut RequestLog,
+        was_disabled: bool,
+    ) -> Result<Searched, RecoveryError> {
         let settings = &self.recovery.settings;
         let mut api = ProviderApi::new(&self.recovery, &self.fetch)?;
         match &settings.webhook {
@@ -193,7 +202,7 @@ impl SourceTask {
                 github::authenticate_as_app(&mut api, id)?;
                 github::recover(&mut api, "app/hook", run, (log, settings.every)).await
             }
-            ProviderWebhook::Stripe(id) => stripe::recover(&mut api, id, run).await,
+            ProviderWebhook::Stripe(id) => stripe::recover(&mut api, id, run, was_disabled).await,
         }
     }
 
@@ -246,21 +255,31 @@ impl SourceTask {
             Ok(searched) => searched.problem.clone(),
             Err(error) => Some(error.to_string()),
         };
-        if let Some(error) = &error {
+        let loss = run.loss();
+        if let Some(error) = error.as_ref().or(loss.as_ref()) {
             tracing::warn!(target: target::MONITOR, source = self.name, error, "missed events cannot be recovered");
-        } else if counts.abandoned > 0 {
-            tracing::warn!(target: target::MONITOR, source = self.name, recovered = counts.recovered, abandoned = counts.abandoned, "some missed events cannot be recovered");
         } else if counts.recovered > 0 && !run.only_counts {
             tracing::info!(target: target::MONITOR, source = self.name, recovered = counts.recovered, "recovered missed events");
         }
         let finished = RecoveryRun {
+            since: Timestamp(run.since),
             finished_at: Some(Timestamp(now)),
-            error,
             counts,
             ..stored
         };
         let finish = self.update(|state| {
-            self.leased_run_mut(state, run)?.clone_from(&finished);
+            self.leased_run_mut(state, run)?;
+            let loss = if run.is_requested {
+                loss.clone()
+            } else {
+                state.report_loss(loss.clone(), now)
+            };
+            // Only the error can have a hint, which must come last.
+            let problems = loss.into_iter().chain(error.clone());
+            *self.leased_run_mut(state, run)? = RecoveryRun {
+                error: problems.reduce(|loss, error| format!("{loss}; {error}")),
+                ..finished.clone()
+            };
             state.lease = None;
             if !run.is_requested {
                 state.next_at = now + millis(self.recovery.settings.every);
@@ -268,6 +287,7 @@ impl SourceTask {
             let search_result = result.as_ref().ok()?;
             if !run.is_requested {
                 state.advance_cursor(&finished, run.until);
+                state.set_disabled(search_result.is_disabled, now);
             }
             state.add_unfinished(search_result.unfinished);
             Some(())

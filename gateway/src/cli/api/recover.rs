@@ -71,13 +71,6 @@ impl ApiCommand for RecoverArgs {
             })
         };
         let mut run = requested(client.call(Method::POST, &path, &request)?)?;
-        if run.since.0 > self.since.millis {
-            writeln!(
-                err,
-                "warning: the search starts at {}, because older events may have lost their claims",
-                format_time(run.since.0)
-            )?;
-        }
         let mut shown_at = Instant::now();
         let runtime = runtime()?;
         while run.finished_at.is_none() {

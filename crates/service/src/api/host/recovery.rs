@@ -4,7 +4,7 @@ use async_trait::async_trait;
 use hookgate_control::{RecoveryHost, RecoveryHostError, RecoveryStatus};
 
 use super::TenantHost;
-use crate::recover::state::{RecoveryState, claims_complete_since};
+use crate::recover::state::RecoveryState;
 
 #[async_trait]
 impl RecoveryHost for TenantHost {
@@ -27,11 +27,8 @@ impl RecoveryHost for TenantHost {
             .map_err(|_| Conflict("the gateway has no parking store, so it recovers nothing"))?;
         let now = gateway.clock.wall_ms();
         let name = format!("{tenant}/{name}");
-        let add_request = |state: &mut RecoveryState| {
-            request.is_none_or(|request| {
-                state.request(claims_complete_since(&gateway, source), request, now)
-            })
-        };
+        let add_request =
+            |state: &mut RecoveryState| request.is_none_or(|request| state.request(request, now));
         let update_result =
             RecoveryState::update(&store, (&name, &recovery.settings), now, add_request).await;
         let (state, is_added) = update_result.map_err(|_| Unavailable)?;

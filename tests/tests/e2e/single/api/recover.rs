@@ -1,5 +1,6 @@
 //! Tests the recovery of missed webhooks, against a mock of GitHub and Stripe.
 
+mod incomplete;
 mod outage;
 mod provider;
 
@@ -104,8 +105,8 @@ async fn recovery_redelivers_only_failed_and_unclaimed_github_deliveries_oldest_
         .await;
     site.expect(
         "sources recover acme/github --since 400d --dry-run",
-        0,
-        "may have lost their claims",
+        1,
+        "cannot be searched, because the provider lists events for only 3 days",
     )
     .await;
 }
@@ -150,7 +151,8 @@ async fn scheduled_runs_give_up_an_event_that_has_been_redelivered_too_often() {
     for number in 0..7 {
         provider.add_attempt("a", 413, 0, number > 0);
     }
-    until_scheduled(&gateway, "github", |run| run["counts"]["abandoned"] == 1).await;
+    let run = until_scheduled(&gateway, "github", |run| run["counts"]["abandoned"] == 1).await;
+    assert_contains(run["error"].as_str().unwrap(), "cannot be recovered");
     assert_eq!(provider.redelivered().len(), 6);
 }
 

@@ -35,6 +35,12 @@ pub(super) struct Records {
     pub refusals: usize,
     /// The position at which Stripe inserts the event `evt_late` when a second page is requested.
     pub late_event: Option<usize>,
+    /// Further fields of Stripe's endpoint.
+    pub endpoint: serde_json::Map<String, Value>,
+    /// The API to which GitHub redirects the requests for `repos/acme/old`.
+    pub redirect: String,
+    /// Whether GitHub omits the redeliveries from its list.
+    pub lists_late: bool,
 }
 
 #[derive(Clone, Default)]
@@ -134,7 +140,9 @@ impl Provider {
                 .map_or(502, |response| response.status),
             None => 502,
         };
-        self.add_attempt(&guid, status, 0, true);
+        if !self.records().lists_late {
+            self.add_attempt(&guid, status, 0, true);
+        }
     }
 
     fn list_attempts(&self, cursor: Option<&str>) -> Response {
@@ -155,7 +163,7 @@ impl Provider {
 
     /// Like Stripe with more than 20 types, it does not filter by type.
     fn list_events<'a>(&self, parameter: impl Fn(&str) -> Option<&'a str>) -> Value {
-        assert_eq!(parameter("delivery_success"), Some("false"));
+        let lists_all = parameter("delivery_success") != Some("false");
         let [since, until] = ["created[gte]", "created[lt]"]
             .map(|name| parameter(name).unwrap().parse::<u64>().unwrap());
         let mut records = self.records();
@@ -178,7 +186,7 @@ impl Provider {
             [..parameter("starting_after").map_or(records.events.len(), position_of)];
         let mut events = events.iter().rev().filter(|event| {
             (since..until).contains(&event["created"].as_u64().unwrap())
-                && !records.delivered.contains(event["id"].as_str().unwrap())
+                && (lists_all || !records.delivered.contains(event["id"].as_str().unwrap()))
         });
         json!({ "data": events.by_ref().take(100).collect::<Vec<_>>(), "has_more": events.next().is_some() })
     }
@@ -237,9 +245,14 @@ async fn respond(
             .find(|(key, _)| key == name)
             .map(|(_, value)| &**value)
     };
+    if let Some(rest) = uri.to_string().strip_prefix("/repos/acme/old") {
+        let location = format!("{}/repositories/1{rest}", provider.records().redirect);
+        return (StatusCode::TEMPORARY_REDIRECT, [("location", location)]).into_response();
+    }
     let mut path = uri.path().to_owned();
     for webhook in [
         "/repos/acme/shop/hooks/7",
+        "/repositories/1/hooks/7",
         "/orgs/acme/hooks/7",
         "/app/hook",
     ] {
@@ -267,9 +280,13 @@ async fn respond(
             (StatusCode::ACCEPTED, "{}").into_response()
         }
         ("GET", ["v1", "webhook_endpoints", "we_1"]) => {
-            json!({ "enabled_events": ["invoice.paid"], "application": null, "created": 1 })
-                .to_string()
-                .into_response()
+            let mut endpoint =
+                json!({ "enabled_events": ["invoice.paid"], "application": null, "created": 1 });
+            endpoint
+                .as_object_mut()
+                .unwrap()
+                .extend(provider.records().endpoint.clone());
+            endpoint.to_string().into_response()
         }
         ("GET", ["v1", "events"]) => provider.list_events(parameter).to_string().into_response(),
         ("GET", ["v1", "events", id]) => json!(
