@@ -344,10 +344,7 @@ impl<B: Backend> Gateway<B> {
         let index = &self.spill.index;
         // The usual case takes no lock.
         let has_spilled = index.has_own_entries();
-        if has_spilled
-            && let Some((lane, group)) = pending.undecided_lane()
-            && index.has_group(&lane, &group)
-        {
+        if has_spilled && self.follows_undecided(&pending) {
             pending.is_undecided = true;
         } else if pending.is_undecided && !source.policy.spills {
             return self

@@ -3,9 +3,11 @@
 //! The store is the source of truth. The index has this gateway's writes at once, and those of others after the next listing.
 //! It does no I/O.
 
+mod undecided;
+
 use std::collections::{BTreeMap, HashMap};
 use std::sync::atomic::{AtomicUsize, Ordering::SeqCst};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 use hookgate_backend::delivery::Name;
 use hookgate_payloads::{ListedObject, SPILL_PREFIX};
@@ -13,6 +15,7 @@ use hookgate_plugin_host::crypto::sha256;
 use hookgate_telemetry::Telemetry;
 use serde::{Deserialize, Serialize};
 use tokio::sync::Notify;
+use undecided::UndecidedOrder;
 use uuid::Uuid;
 
 /// The ending of an object that cannot be read and has been set aside.
@@ -60,6 +63,16 @@ impl Lane {
             ..Self::new(source)
         }
     }
+}
+
+/// The state of the task that drains a lane.
+pub struct LaneTask {
+    /// The lane.
+    pub lane: Lane,
+    /// The account of a lane of undecided events, once one of them has been read.
+    pub account: OnceLock<String>,
+    /// Signals that an event is gone behind which one of this lane may have waited.
+    pub wake: Notify,
 }
 
 /// A spilled event.
@@ -155,8 +168,8 @@ impl SpillStatus {
     }
 }
 
-#[derive(Default)]
 struct LaneState {
+    task: Arc<LaneTask>,
     /// Each entry, and whether this gateway's later events must stay behind it.
     entries: BTreeMap<Uuid, (SpillEntry, bool)>,
     /// The number of such entries in each group.
@@ -179,7 +192,8 @@ struct IndexState {
     /// A lane stays until its task has found it empty, so that it never has two tasks.
     lanes: HashMap<Lane, LaneState>,
     /// The lanes that have no task yet.
-    new_lanes: Vec<Lane>,
+    new_lanes: Vec<Arc<LaneTask>>,
+    undecided: UndecidedOrder,
     /// The bytes of each tenant, including those that are being written.
     used: HashMap<Name, u64>,
     /// The newest delivery that a listing has left out, and the time limit of that listing.
@@ -247,6 +261,25 @@ impl SpillIndex {
         spill.is_some_and(|spill| spill.entries.range(..position).next().is_some())
     }
 
+    /// Returns whether a group has an undecided event before `position`, in the lane of another account that is selected or has
+    /// not been read yet.
+    pub fn has_earlier_of_accounts(
+        &self,
+        (lane, group): (&Lane, &str),
+        position: Uuid,
+        is_selected: impl Fn(&str) -> bool,
+    ) -> bool {
+        let state = self.state();
+        let mut lanes = state
+            .undecided
+            .earlier_lanes(lane, key_digest(group), position);
+        lanes.any(|task| {
+            task.account
+                .get()
+                .is_none_or(|account| is_selected(account))
+        })
+    }
+
     /// Returns the id under which a delivery is spilled. It sorts after the events of earlier processes, even if the clock
     /// has been set back since.
     pub fn position(&self, delivery: Uuid) -> Uuid {
@@ -281,12 +314,23 @@ impl SpillIndex {
 
     fn add(&self, state: &mut IndexState, lane: Lane, entry: SpillEntry, is_own: bool) {
         let spill = state.lanes.entry(lane.clone()).or_insert_with(|| {
-            state.new_lanes.push(lane.clone());
+            let task = Arc::new(LaneTask {
+                lane: lane.clone(),
+                account: OnceLock::new(),
+                wake: Notify::new(),
+            });
+            state.new_lanes.push(Arc::clone(&task));
             self.added.notify_one();
-            LaneState::default()
+            LaneState {
+                task,
+                entries: BTreeMap::new(),
+                own_groups: HashMap::new(),
+                is_draining: false,
+            }
         });
         let (_, was_own) = spill.entries.entry(entry.delivery).or_insert_with(|| {
             *state.used.entry(lane.tenant).or_default() += entry.charged_bytes();
+            state.undecided.add(&spill.task, entry);
             (entry, false)
         });
         if is_own && !std::mem::replace(was_own, true) {
@@ -341,11 +385,12 @@ impl SpillIndex {
             }
             self.local_count.fetch_sub(1, SeqCst);
         }
+        state.undecided.remove(lane, entry);
         state.release(&lane.tenant, entry);
     }
 
     /// Waits for lanes that need a task to drain them. This method is cancel safe.
-    pub async fn new_lanes(&self) -> Vec<Lane> {
+    pub async fn new_lanes(&self) -> Vec<Arc<LaneTask>> {
         self.added.notified().await;
         std::mem::take(&mut self.state().new_lanes)
     }

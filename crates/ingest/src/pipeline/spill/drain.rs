@@ -3,9 +3,9 @@
 //! Each lane has one task. An object is deleted, and its group's next event taken, only after its claim is accepted.
 //! Gateways need no coordination: if two take the same event, its claim lets only one of them send it.
 
+use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
-use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -28,7 +28,7 @@ use crate::pipeline::event::PendingEvent;
 use crate::pipeline::offload::run_blocking;
 use crate::pipeline::singleflight::{FlightRole, LeaderProgress};
 use crate::pipeline::timing::Backoff;
-use crate::spill::{DAMAGED_SUFFIX, Lane, SpillEntry};
+use crate::spill::{DAMAGED_SUFFIX, Lane, LaneTask, SpillEntry};
 
 /// The number of a lane's events in one round.
 const EVENTS_PER_ROUND: usize = 256;
@@ -61,13 +61,6 @@ struct SpillDrain<B> {
     /// One permit for each byte.
     memory: Semaphore,
     max_bytes: u32,
-}
-
-/// The state of the task that drains a lane.
-struct LaneTask {
-    lane: Lane,
-    /// The account of a lane of undecided events, once one of them has been read.
-    account: OnceLock<String>,
 }
 
 struct SpilledObject<'a> {
@@ -195,9 +188,8 @@ impl<B: Backend> SpillDrain<B> {
     async fn start_tasks(self: &Arc<Self>) {
         let mut tasks = JoinSet::new();
         loop {
-            for lane in self.gateway.spill.index.new_lanes().await {
-                let account = OnceLock::new();
-                tasks.spawn(Arc::clone(self).drain_lane(Arc::new(LaneTask { lane, account })));
+            for task in self.gateway.spill.index.new_lanes().await {
+                tasks.spawn(Arc::clone(self).drain_lane(task));
             }
             while tasks.try_join_next().is_some() {}
         }
@@ -234,7 +226,10 @@ impl<B: Backend> SpillDrain<B> {
                     .collect();
             }
             failures = failures.wrapping_add(1);
-            backoff.wait().await;
+            tokio::select! {
+                () = backoff.wait() => {}
+                () = task.wake.notified() => {}
+            }
             // Thousands of accounts may wait, so they do not read their events meanwhile.
             while task
                 .account

@@ -44,6 +44,43 @@ impl<B: Backend> Gateway<B> {
         pending.derive_group();
         address_message(message, pending, &bindings);
         !self.spill.index.has_earlier(&pending.lane(), position)
+            && !self.follows_other_account(pending, position, &bindings)
+    }
+
+    /// Returns whether a new event must stay behind an undecided one of its group, and so become undecided too.
+    pub(in crate::pipeline) fn follows_undecided(&self, pending: &PendingEvent) -> bool {
+        pending.undecided_lane().is_some_and(|(lane, group)| {
+            self.spill.index.has_group(&lane, &group)
+                || (!pending.is_undecided
+                    && self.follows_other_account(pending, Uuid::max(), &self.bindings()))
+        })
+    }
+
+    /// Returns whether another account of an event's tenant has an undecided event of the same group before `position`.
+    fn follows_other_account(
+        &self,
+        pending: &PendingEvent,
+        position: Uuid,
+        bindings: &BindingSnapshot,
+    ) -> bool {
+        let (owner, tenant) = (&pending.source.tenant, pending.tenant());
+        let source = Name::shared(owner, &pending.source.name);
+        // Most tenants have one account, and need not search a group that all tenants share.
+        let has_several = pending.recipient.as_ref().is_none_or(|recipient| {
+            let accounts = recipient.tenant.accounts.get(&source);
+            tenant == owner || accounts.is_some_and(|accounts| accounts.len() > 1)
+        });
+        let has_same_tenant = |account: &str| match bindings.decide(&source, account) {
+            Ownership::Bound(other) => other.name == *tenant,
+            Ownership::Unbound => tenant == owner,
+            Ownership::Undecided => false,
+        };
+        has_several
+            && pending.undecided_lane().is_some_and(|(lane, group)| {
+                self.spill
+                    .index
+                    .has_earlier_of_accounts((&lane, &group), position, has_same_tenant)
+            })
     }
 }
 

@@ -36,13 +36,15 @@ impl Rig {
         self.set_contact(StoreContact::ReadAt(self.clock.monotonic()));
     }
 
-    fn bind(&self, tenant: &str, account: &str) {
+    /// `accounts` are separated by commas.
+    fn bind(&self, tenant: &str, accounts: &str) {
         let name = Name::new(tenant).unwrap();
+        let accounts = accounts.split(',').map(str::to_owned).collect();
         let tenant = Arc::new(BoundTenant {
             name: name.clone(),
             quota: Arc::default(),
             version: 7,
-            accounts: Arc::new([(Name::of_source("t_s").unwrap(), [account.into()].into())].into()),
+            accounts: Arc::new([(Name::of_source("t_s").unwrap(), accounts)].into()),
         });
         self.gateway
             .tenants
@@ -187,4 +189,25 @@ async fn an_event_from_before_a_deletion_does_not_go_to_the_accounts_next_tenant
     let _drain = rig.start_draining().await;
     rig.drain_spill().await;
     assert_eq!(rig.queued(), ["a leaver.t_s.k", "b next.t_s.k"]);
+}
+
+#[tokio::test]
+async fn a_key_keeps_its_order_across_the_accounts_of_one_tenant_and_across_unbound_ones() {
+    for group in ["acme.t_s.k", "t.s.k"] {
+        let (rig, _directory) = new_gateway();
+        for (id, account) in [("a", "1"), ("b", "1"), ("c", "2"), ("d", "1"), ("e", "2")] {
+            rig.accept(id, account).await;
+        }
+        if group.starts_with("acme") {
+            rig.bind("acme", "1,2,3");
+        }
+        rig.read_control_store();
+        rig.accept("f", "3").await;
+        let _drain = rig.start_draining().await;
+        rig.drain_spill().await;
+        assert_eq!(
+            rig.queued(),
+            ["a", "b", "c", "d", "e", "f"].map(|id| format!("{id} {group}"))
+        );
+    }
 }
