@@ -174,6 +174,8 @@ struct LaneState {
     entries: BTreeMap<Uuid, (SpillEntry, bool)>,
     /// The number of such entries in each group.
     own_groups: HashMap<u64, usize>,
+    /// The size of the entries, as it counts against `max_spill`.
+    bytes: u64,
     /// Whether the latest attempts to queue its events succeeded.
     is_draining: bool,
 }
@@ -294,13 +296,17 @@ impl SpillIndex {
     }
 
     /// Reserves room for an entry unless its tenant would exceed `limit` bytes. [`Self::finish_write`] must follow.
-    pub fn reserve(&self, tenant: &Name, entry: SpillEntry, limit: u64) -> bool {
+    ///
+    /// The undecided events of an account must leave as much room as they take, so that one account cannot shut out the others.
+    pub fn reserve(&self, lane: &Lane, entry: SpillEntry, limit: u64) -> bool {
         let mut state = self.state();
-        let used = state.used.get(tenant).unwrap_or(&0) + entry.charged_bytes();
-        if used <= limit {
-            state.used.insert(tenant.clone(), used);
+        let used = state.used.get(&lane.tenant).unwrap_or(&0) + entry.charged_bytes();
+        let undecided = lane.account.and_then(|_| state.lanes.get(lane));
+        let has_room = used + undecided.map_or(0, |spill| spill.bytes) <= limit;
+        if has_room {
+            state.used.insert(lane.tenant.clone(), used);
         }
-        used <= limit
+        has_room
     }
 
     /// Ends a reservation, and adds the entry if it `is_written`.
@@ -325,11 +331,13 @@ impl SpillIndex {
                 task,
                 entries: BTreeMap::new(),
                 own_groups: HashMap::new(),
+                bytes: 0,
                 is_draining: false,
             }
         });
         let (_, was_own) = spill.entries.entry(entry.delivery).or_insert_with(|| {
             *state.used.entry(lane.tenant).or_default() += entry.charged_bytes();
+            spill.bytes += entry.charged_bytes();
             state.undecided.add(&spill.task, entry);
             (entry, false)
         });
@@ -379,6 +387,7 @@ impl SpillIndex {
         let Some((entry, is_own)) = spill.entries.remove(&delivery) else {
             return;
         };
+        spill.bytes -= entry.charged_bytes();
         if is_own {
             if let Some(count @ 2..) = spill.own_groups.remove(&entry.group) {
                 spill.own_groups.insert(entry.group, count - 1);
@@ -480,7 +489,7 @@ mod tests {
     }
 
     fn write(index: &SpillIndex, tenant: &str, entry: SpillEntry) -> bool {
-        let has_capacity = index.reserve(&lane_of(tenant).tenant, entry, 2 * MIN_CHARGED_BYTES);
+        let has_capacity = index.reserve(&lane_of(tenant), entry, 2 * MIN_CHARGED_BYTES);
         if has_capacity {
             index.finish_write(lane_of(tenant), entry, true);
         }
@@ -568,7 +577,7 @@ mod tests {
         for at in [10, 20, 3_600_001] {
             let mut new = entry(at, "a");
             new.delivery = index.position(new.delivery);
-            assert!(index.reserve(&source.tenant, new, u64::MAX));
+            assert!(index.reserve(&source, new, u64::MAX));
             index.finish_write(source.clone(), new, true);
             expected.push(new);
         }

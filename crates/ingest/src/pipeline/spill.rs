@@ -71,7 +71,7 @@ impl Spill {
         let (max_bytes, limit) = storage
             .admit_to_spill(tenant.as_str(), &limits, entry.size)
             .map_err(overloaded)?;
-        if !self.index.reserve(tenant, entry, max_bytes) {
+        if !self.index.reserve(&lane, entry, max_bytes) {
             return Err(overloaded(limit));
         }
         failpoint::here(failpoint::BEFORE_SPILL);

@@ -211,3 +211,19 @@ async fn a_key_keeps_its_order_across_the_accounts_of_one_tenant_and_across_unbo
         );
     }
 }
+
+#[tokio::test]
+async fn one_account_cannot_fill_the_owners_spill() {
+    let (mut rig, _directory) = new_gateway();
+    let mut quota = TenantQuota::default();
+    quota.limits.max_spill = Some(4 * 4096);
+    rig.quota = Arc::new(quota);
+    for id in ["a", "b", "c", "d"] {
+        rig.send(id, "1").await;
+    }
+    assert!(matches!(
+        rig.send("e", "1").await,
+        Outcome::Overloaded { .. }
+    ));
+    rig.accept("f", "2").await;
+}
