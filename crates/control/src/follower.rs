@@ -5,6 +5,7 @@
 
 mod plugins;
 mod replica;
+mod shared_sources;
 mod snapshot;
 
 use std::collections::BTreeMap;

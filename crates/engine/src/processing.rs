@@ -32,7 +32,7 @@ pub(crate) mod testing;
 pub(crate) mod unpark;
 pub(crate) mod without_backlog;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -245,6 +245,14 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
             }
         }
         self.routing.reloaded.notify_waiters();
+    }
+
+    /// Replaces the names of the shared sources of the API's tenants. Calls must overlap neither each other nor other changes.
+    pub fn replace_shared_sources(&self, names: Arc<BTreeSet<String>>) {
+        if let Some(routing) = self.routing.load().with_shared_sources(names) {
+            self.routing.current.store(Arc::new(routing));
+            self.routing.reloaded.notify_waiters();
+        }
     }
 
     /// Replaces or removes one tenant of the management API. Calls must overlap neither each other nor reloads.

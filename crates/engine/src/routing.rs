@@ -307,22 +307,28 @@ impl<D: Deliver> Routing<D> {
             }
             None => self.tenants.remove(name),
         };
-        let is_owner = |own: &TenantRouting<D>| !own.routes.sources.shared.is_empty();
-        let affects_owner =
-            self.tenant(name).is_some_and(is_owner) || tenants.get(name).is_some_and(is_owner);
-        let tenants_shared_sources = if affects_owner {
-            let names = tenants.values().flat_map(|own| &own.routes.sources.shared);
-            Arc::new(names.cloned().collect())
-        } else {
-            Arc::clone(&self.tenants_shared_sources)
-        };
+        Self {
+            tenants,
+            ..self.next_version()
+        }
+    }
+
+    /// Returns the next version, with other shared sources of the API's tenants, unless they are the current ones.
+    pub(crate) fn with_shared_sources(&self, names: Arc<BTreeSet<String>>) -> Option<Self> {
+        (names != self.tenants_shared_sources).then(|| Self {
+            tenants_shared_sources: names,
+            ..self.next_version()
+        })
+    }
+
+    fn next_version(&self) -> Self {
         Self {
             destinations: Arc::clone(&self.destinations),
             routes: Arc::clone(&self.routes),
             history: self.history.clone(),
             file_tenants: Arc::clone(&self.file_tenants),
-            tenants,
-            tenants_shared_sources,
+            tenants: self.tenants.clone(),
+            tenants_shared_sources: Arc::clone(&self.tenants_shared_sources),
             backoff: self.backoff.clone(),
             has_guard: self.has_guard,
             version: self.version + 1,

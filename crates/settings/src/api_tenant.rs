@@ -14,9 +14,9 @@ use hookgate_worker::hosted::{KeptParts, SourceRules, TenantPlan, tables};
 
 use super::accounts::{self, AccountHolder};
 use super::aws_environment::AwsEnvironment;
-use super::problem::Problems;
+use super::problem::{Problem, Problems};
 use super::secret::{Environment, ProcessEnvironment};
-use super::settings::SourceSettings;
+use super::settings::{Settings, SourceSettings};
 use super::worker::ReceivedSource;
 use super::{Config, LoadedConfig, validate, worker};
 
@@ -53,6 +53,31 @@ pub struct ApiTenant {
     /// The rules for checking the routes. The caller adds the shared sources of the API's tenants.
     pub source_rules: SourceRules,
     delivery: tables::Tenant,
+}
+
+impl ApiTenant {
+    /// Adds an error for each source that a tenant token could name like a shared source, if other programs consume the
+    /// queue. They do not know which sources are shared, so their routes would match both.
+    pub fn reject_namesakes_without_worker(&mut self, settings: &Settings) {
+        let is_rejected = |source: &&SourceSettings| {
+            !settings.worker.sections.delivers()
+                && self.source_rules.is_namesake(source.name.as_str())
+        };
+        for source in self.sources.iter().filter(is_rejected) {
+            let path = KeyPath::new(&[
+                "tenants",
+                source.tenant.as_str(),
+                "sources",
+                source.name.as_str(),
+            ]);
+            let message = format!(
+                "a shared source is also named `{}`, and the queue's consumers could mistake this source for it",
+                source.name
+            );
+            self.problems
+                .add(Problem::error(path, message).hint("choose another name"));
+        }
+    }
 }
 
 fn received_sources(config: &TenantConfig) -> Vec<ReceivedSource<'_>> {
@@ -220,8 +245,8 @@ impl LoadedConfig {
         problems.add_all(worker::unsearchable_warnings(&tenant.sources, sections).collect());
         tenant.problems.extend_new(problems);
         plan.with_sources(SourceRules {
-            shared: config.shared_sources.clone(),
             admin_only: config.admin_only_sources.clone(),
+            ..SourceRules::default()
         })
     }
 }

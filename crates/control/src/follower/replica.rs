@@ -11,13 +11,14 @@ use hookgate_process::clock::SharedClock;
 use hookgate_schema::BoundAccounts;
 
 use super::plugins::PluginReplica;
+use super::shared_sources::SharedSources;
 use super::snapshot::Snapshot;
 use super::{Awaited, Deletion, FollowerStatus, LOG_TARGET};
 use crate::error::{ControlError, ControlLoss, Result};
 use crate::host::{ControlSettings, Host, TenantChange};
 use crate::identity::ControlGuard;
 use crate::metrics::ControlMetrics;
-use crate::model::document::{TenantDocument, is_shared};
+use crate::model::document::TenantDocument;
 use crate::model::state::TenantState;
 use crate::store::ControlStore;
 use crate::store::tenants::{Head, TenantRow};
@@ -41,6 +42,7 @@ pub(super) struct Replica {
     head: Head,
     /// The tenants that the host has yet to get.
     pending: BTreeSet<String>,
+    shared_sources: SharedSources,
     plugins: PluginReplica,
     /// The tenants that have named each plugin since the start.
     users: HashMap<String, HashSet<String>>,
@@ -97,6 +99,7 @@ impl Replica {
             rows: HashMap::new(),
             head: Head::default(),
             pending: BTreeSet::new(),
+            shared_sources: SharedSources::default(),
             expiries: BTreeSet::new(),
             unreadable: BTreeMap::new(),
             shadowed: BTreeSet::new(),
@@ -131,6 +134,9 @@ impl Replica {
     pub fn invalidate_all(&mut self) {
         (self.settings, self.store) = (self.host.settings(), None);
         self.pending.extend(self.rows.keys().cloned());
+        self.shared_sources
+            .outdated
+            .extend(self.rows.keys().cloned());
     }
 
     /// Adds the parking store's record. Nothing is recorded again until the store has been compared with it.
@@ -165,9 +171,13 @@ impl Replica {
         while self.expiries.first().is_some_and(|(due, _)| *due <= now) {
             changed_tenants.extend(self.expiries.pop_first().map(|(_, name)| name));
         }
-        // Owners come first, so that no tenant's source is routed before the shared sources are known.
-        let mut changed_tenants = Vec::from_iter(changed_tenants);
-        changed_tenants.sort_by_cached_key(|name| !self.is_owner(name));
+        let row = |name: &str| self.rows.get(name);
+        if let Some(names) = self
+            .shared_sources
+            .update(row, &self.settings, self.store.as_ref())
+        {
+            self.host.set_shared_sources(names);
+        }
         for name in changed_tenants {
             let is_outdated = self.pending.remove(&name);
             self.apply(&name, is_outdated);
@@ -185,13 +195,6 @@ impl Replica {
         let is_complete = self.error.is_none() && self.report_unapplied().is_ok();
         self.host.report_reading(is_complete.then_some(started_at));
         self.error.is_none()
-    }
-
-    /// Returns whether a tenant has a shared source.
-    fn is_owner(&self, name: &str) -> bool {
-        let row = self.rows.get(name);
-        let document = row.and_then(|row| row.decrypt(&self.settings.keys).ok());
-        document.is_some_and(|document| document.sources.values().any(is_shared))
     }
 
     /// Tells the host which accounts belong to tenants that it does not have, so that it gives their events to nobody else.
@@ -292,6 +295,7 @@ impl Replica {
 
     fn replace(&mut self, name: &str, row: Option<TenantRow>) {
         let old_row = self.rows.remove(name);
+        self.shared_sources.outdated.insert(name.to_owned());
         if old_row.is_some() != row.is_some() {
             self.guard.update(|expected| match row {
                 Some(_) => expected.tenants.insert(name.to_owned()),

@@ -67,8 +67,6 @@ pub struct TenantConfig {
     pub accounts: BoundAccounts,
     /// The plugins of the accounts' sources, by `OWNER/SOURCE`. They are set only when the routes are to be checked.
     pub shared_plugins: BTreeMap<String, String>,
-    /// The names of the tenant's shared sources, including skipped ones.
-    pub shared_sources: BTreeSet<String>,
     /// The names of the sources that a tenant token cannot change, including skipped ones.
     pub admin_only_sources: BTreeSet<String>,
 }
@@ -305,7 +303,6 @@ impl TenantDocument {
             skipped: None,
             accounts: std::mem::take(&mut document.accounts),
             shared_plugins: BTreeMap::new(),
-            shared_sources: source_names(&|source| self.has_shared_source(source)),
             admin_only_sources: source_names(&|source| !self.tenant_may_change_source(source)),
         }
     }

@@ -105,17 +105,15 @@ impl ControlStore {
 
     /// Returns a warning for each source that is not shared, although the file or the API binds accounts of it.
     pub fn unshared_sources(&self, control: &ControlSettings) -> Result<Vec<Problem>> {
-        let api_accounts = self.bound_accounts()?;
-        let api_sources = api_accounts
-            .keys()
-            .filter_map(|key| Some(split_account_key(key)?.0));
+        let api_sources = self.bound_sources()?;
         let file_sources = control
             .file_tenants
             .values()
             .flat_map(|document| document.accounts.keys());
         let mut problems = Vec::new();
         for source in api_sources
-            .chain(file_sources.map(String::as_str))
+            .iter()
+            .chain(file_sources)
             .collect::<BTreeSet<_>>()
         {
             let (owner, name) = source.split_once('/').unwrap_or_default();
@@ -133,6 +131,14 @@ impl ControlStore {
             }
         }
         Ok(problems)
+    }
+
+    /// Returns each `OWNER/SOURCE` of which the API has bound an account.
+    pub(crate) fn bound_sources(&self) -> Result<BTreeSet<String>> {
+        let keys = self.bound_accounts()?.into_keys();
+        Ok(keys
+            .filter_map(|key| Some(split_account_key(&key)?.0.to_owned()))
+            .collect())
     }
 
     /// Returns the tenant of each account that the API has bound, by [`account_key`].

@@ -64,8 +64,8 @@ pub(super) struct TenantHost {
     pub api_listener_url: OnceLock<String>,
     /// Each tenant's latest quota. It outlasts the sources, so that deleting them does not refill it.
     quotas: Mutex<HashMap<Name, Arc<TenantQuota>>>,
-    /// The names of the shared sources of each tenant that has any.
-    shared_sources: Mutex<HashMap<String, BTreeSet<String>>>,
+    /// The names of the shared sources of the API's tenants.
+    shared_sources: ArcSwap<BTreeSet<String>>,
     /// The tenants that are moving to another queue, with the times of their switches.
     pub moves: Mutex<HashMap<String, u64>>,
 }
@@ -116,7 +116,7 @@ impl TenantHost {
             listener_url: OnceLock::new(),
             api_listener_url: OnceLock::new(),
             quotas: Mutex::default(),
-            shared_sources: Mutex::default(),
+            shared_sources: ArcSwap::default(),
             moves: Mutex::default(),
         }
     }
@@ -187,27 +187,6 @@ impl TenantHost {
         if let Some(gateway) = self.gateway.upgrade().filter(|_| role != Role::Worker) {
             gateway.binding_status.rcu(|status| update(status));
         }
-    }
-
-    fn set_shared_sources(&self, config: &TenantConfig) {
-        let mut by_tenant = self
-            .shared_sources
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
-        if config.shared_sources.is_empty() {
-            by_tenant.remove(&config.name);
-        } else {
-            by_tenant.insert(config.name.clone(), config.shared_sources.clone());
-        }
-    }
-
-    /// Returns the names of the shared sources of the API's tenants.
-    fn shared_source_names(&self) -> Vec<String> {
-        let by_tenant = self
-            .shared_sources
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
-        by_tenant.values().flatten().cloned().collect()
     }
 
     fn keep_quota(&self, tenant: &Name, quota: Option<&Arc<TenantQuota>>, exists: bool) {
@@ -368,7 +347,8 @@ impl Host for TenantHost {
         tenant
             .source_rules
             .shared
-            .extend(self.shared_source_names());
+            .extend(self.shared_sources.load().iter().cloned());
+        tenant.reject_namesakes_without_worker(&loaded.settings);
         let sources = plugins.sources(config, &mut tenant, &Telemetry::default());
         loaded.tenant_plan(config, &mut tenant);
         if let Some(retention) = queue.retention {
@@ -390,6 +370,15 @@ impl Host for TenantHost {
     fn report_reading(&self, started_at: Option<Duration>) {
         let contact = started_at.map_or(StoreContact::Lost, StoreContact::ReadAt);
         self.update_bindings(|status| status.with_contact(contact));
+    }
+
+    fn set_shared_sources(&self, names: BTreeSet<String>) {
+        if **self.shared_sources.load() != names {
+            self.shared_sources.store(Arc::new(names));
+        }
+        if let Some(worker) = self.worker.upgrade().as_deref().and_then(OnceLock::get) {
+            worker.set_shared_sources(self.shared_sources.load_full());
+        }
     }
 
     fn set_unapplied_tenants(&self, tenants: &BTreeMap<String, BoundAccounts>) {
@@ -433,7 +422,6 @@ impl Host for TenantHost {
         let loaded = &plugins.context.active.loaded;
         let mut tenant = loaded.api_tenant(&config);
         let settings = std::mem::take(&mut tenant.sources);
-        self.set_shared_sources(&config);
         if let Some((recorder, api)) = self.recorder().zip(loaded.settings.api.as_ref()) {
             let retention = history_retention.or(api.default_history_retention());
             let tenant_exists = state.is_some_and(|state| !state.is_deleted());
@@ -441,6 +429,8 @@ impl Host for TenantHost {
         }
         // The worker is first, so that a new source's events find their routes.
         if let Some(worker) = self.worker.upgrade().as_deref().and_then(OnceLock::get) {
+            // The worker may have started since the names last changed.
+            worker.set_shared_sources(self.shared_sources.load_full());
             if let Some(skipped) = &config.skipped
                 && let Some(kept) = worker.kept_parts(&config.name, &skipped.destinations)
             {

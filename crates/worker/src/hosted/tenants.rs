@@ -68,6 +68,12 @@ impl WorkerInstance {
         self.work.replace_tenant(name, Some(tenant));
     }
 
+    /// Replaces the names of the shared sources of the API's tenants.
+    pub fn set_shared_sources(&self, names: Arc<BTreeSet<String>>) {
+        let _changing = self.lock_routing();
+        self.work.replace_shared_sources(names);
+    }
+
     /// Returns the tenants that have been moved to another queue.
     pub fn queue_moves(&self) -> &QueueMoves {
         &self.work.routing.moves

@@ -287,7 +287,10 @@ impl DeliveryHost for TenantHost {
         let (mut previewer, input) = build_task
             .await
             .map_err(|_| "the preview was interrupted".to_owned())?;
-        previewer.sources.shared.extend(self.shared_source_names());
+        previewer
+            .sources
+            .shared
+            .extend(self.shared_sources.load().iter().cloned());
         let preview = previewer.run(&input.message, None).await?;
         Ok(describe(preview, input.config.as_ref(), MAX_PREVIEW_BODY))
     }

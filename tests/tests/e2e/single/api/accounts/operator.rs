@@ -194,3 +194,51 @@ async fn a_source_that_a_tenant_token_could_change_does_not_feed_the_route_of_a_
         assert_eq!(handler.mock.calls(), 4);
     }
 }
+
+#[tokio::test]
+async fn a_worker_that_cannot_read_the_owner_keeps_a_namesake_from_the_shared_sources_route() {
+    let handler = Application::start().await;
+    let config = format!(
+        "{STORES_CONFIG}{}",
+        handler_config("handler", &handler, "github")
+    );
+    let site = site_with(&config);
+    let gateway = site.serve().await;
+    let client = Client::for_gateway(&gateway);
+    client.create("platform", json!({})).await;
+    let mut shared = github_source();
+    shared["account"] = "auto".into();
+    client.create("platform/sources/github", shared).await;
+    client.create_with_account("acme", 1).await;
+    gateway.stop().await;
+
+    site.write("encryption.key", "another encryption key of the tests");
+    let gateway = site.serve().await;
+    let client = Client::for_gateway(&gateway);
+    client.create("later", json!({})).await;
+    client.create("later/sources/github", github_source()).await;
+    gateway.assert_status(&own_event("later", "a"), 202).await;
+    until("the event is parked", async || {
+        assert_eq!(handler.mock.calls(), 0);
+        client.get("tenants/later/parked").await["items"] != json!([])
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn without_a_worker_in_the_file_a_namesake_cannot_be_created() {
+    let site = site_with(&format!("destinations = false\n{OWNER_CONFIG}"));
+    let gateway = site.serve().await;
+    let client = Client::for_gateway(&gateway);
+    client.create("acme", json!({})).await;
+    let rejection = client
+        .expect("PUT tenants/acme/sources/github", github_source(), 422)
+        .await;
+    assert_contains(
+        &rejection.to_string(),
+        "a shared source is also named `github`",
+    );
+    client
+        .create("acme/sources/repositories", github_source())
+        .await;
+}
