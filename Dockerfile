@@ -24,9 +24,9 @@ COPY . .
 # An empty URL leaves the file out.
 ARG RDS_BUNDLE_URL=https://truststore.pki.rds.amazonaws.com/global/global-bundle.pem
 RUN [ -z "$RDS_BUNDLE_URL" ] || curl --fail --silent --show-error --output /rds.pem "$RDS_BUNDLE_URL"
-# Each architecture gets a separate build cache.
+# Each architecture gets separate caches. Concurrent builds cannot share the registry, because Cargo's lock is outside it.
 ARG TARGETARCH
-RUN --mount=type=cache,target=/usr/local/cargo/registry \
+RUN --mount=type=cache,target=/usr/local/cargo/registry,id=hookgate-registry-${TARGETARCH} \
     --mount=type=cache,target=/src/target,id=hookgate-target-${TARGETARCH} \
     scripts/optimize.sh \
     && infra/package/tree.sh target/dist /tree \

@@ -102,6 +102,10 @@ ok "the Dockerfile's final stages contain only the output of root.sh"
     wrong "the Dockerfile uses a different Rust version than Cargo.toml"
 ok "the Dockerfile builds with Rust $(sed -n 's/^ARG RUST_VERSION=//p' Dockerfile), as Cargo.toml states"
 
+! grep -o -- '--mount=type=cache[^ ]*' Dockerfile | grep -v ',id=[^,]*${TARGETARCH}' ||
+    wrong "builds for different architectures share a cache of the Dockerfile"
+ok "each architecture has its own build caches"
+
 # --- Startup.
 run "" --version >"$work/said" 2>&1 || wrong "the gateway does not start" "$work/said"
 ok "$(cat "$work/said")"
