@@ -39,6 +39,10 @@ BAD_VALUES = [
     (POSTGRES, "gateway.maxUnavailable=half", "maxUnavailable"),
     (POSTGRES, "worker.autoscaling.enabled=true,worker.autoscaling.minReplicas=11", "minReplicas"),
     (POSTGRES, "service.type=ExternalName", "type"),
+    (POSTGRES, "service.externalTrafficPolicy=Local", "LoadBalancer"),
+    (POSTGRES, "service.type=NodePort,service.externalTrafficPolicy=local", "externalTrafficPolicy"),
+    (POSTGRES, "service.type=LoadBalancer,config.tenants.acme.sources.github.allow_from={192.0.2.0/24}", "Local"),
+    (POSTGRES, "service.type=NodePort,config.api.database=main,config.api.encryption_keys={env:KEY}", "Local"),
     (POSTGRES, "pluginVolume.hostPath.path=/plugins", "hostPath"),
     (POSTGRES, "config.admin.token=an-inline-token", "token"),
     (POSTGRES, "config.databases.main.url=postgres://hookgate:inline@db/hookgate", "url"),
@@ -180,6 +184,25 @@ def check_text(fleet: Fleet, cluster: Cluster) -> None:
     report("text, keys and numbers of the values are unchanged in hookgate.toml")
 
 
+def check_load_balancer(fleet: Fleet, cluster: Cluster) -> None:
+    release = Release(fleet, cluster, "load-balancer")
+    values = {"service": {"type": "LoadBalancer"}, "migration": {"enabled": False}}
+    files = [POSTGRES, values_file(fleet, "load-balancer", values)]
+    release.deploy("install", files, run_job=None)
+    require(release.get("services", "hookgate")["spec"]["externalTrafficPolicy"] == "Cluster", "the default is not Cluster")
+
+    example = fleet.directory / "readme.yaml"
+    example.write_text((CHART / "README.md").read_text().split("## A load balancer")[1].split("```")[1].removeprefix("yaml"))
+    allowlist = {"config": {"tenants": {"acme": {"sources": {"github": {"allow_from": ["192.0.2.0/24"]}}}}}}
+    release.deploy("upgrade", [*files, example, values_file(fleet, "allowlist", allowlist)], run_job=None)
+    service = release.get("services", "hookgate")["spec"]
+    require((service["externalTrafficPolicy"], service["ports"][0]["port"]) == ("Local", 443), f"the Service is {service}")
+    probe = release.get("deployments", "hookgate-gateway")["spec"]["template"]["spec"]["containers"][0]["readinessProbe"]
+    drain_seconds = int(release.configuration()["server"]["drain_delay"].removesuffix("s"))
+    require((probe["failureThreshold"] - 1) * probe["periodSeconds"] >= drain_seconds, "a draining gateway gets no traffic")
+    report("the README's load balancer keeps the senders' addresses, and reaches a gateway until it has drained")
+
+
 def check_aws(fleet: Fleet, cluster: Cluster) -> None:
     release = Release(fleet, cluster, "aws", REDIS_PASSWORD=PASSWORD)
     redis = {"nodes": ["rediss://cache.internal:6379"], "password": "file:/secrets/REDIS_PASSWORD"}
@@ -257,7 +280,7 @@ def check_upgrade(fleet: Fleet, release: Release, old_gateway: int) -> None:
         "secrets": [{"name": "hookgate"}, {"name": "api", "items": [{"key": "key", "path": "ENCRYPTION_KEY"}]}],
         "env": [{"name": "API_TOKEN", "valueFrom": {"secretKeyRef": {"name": "api", "key": "token"}}}],
         "pluginVolume": {"configMap": {"name": "plugins"}},
-        "service": {"type": "LoadBalancer", "annotations": {"example.com/internal": "true"}},
+        "service": {"type": "LoadBalancer", "externalTrafficPolicy": "Cluster", "annotations": {"example.com/internal": "true"}},
         "gateway": role,
         "worker": role,
     }
@@ -308,6 +331,7 @@ def main() -> None:
         cluster = Cluster(fleet)
         check_values(cluster)
         check_text(fleet, cluster)
+        check_load_balancer(fleet, cluster)
         check_aws(fleet, cluster)
         check_postgres(fleet, cluster)
     with running_fleet() as fleet:

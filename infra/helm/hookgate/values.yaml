@@ -84,5 +84,9 @@ migration:
 # The Service for providers. It forwards only to the listener for webhooks.
 service:
   type: ClusterIP
+  # Set this to 443 if the gateways or their load balancer terminate TLS.
   port: 80
+  # For the types LoadBalancer and NodePort. `Local` keeps the senders' addresses, and `Cluster` replaces them with
+  # those of nodes. Required with `config.api` or a source's `allow_from`. Otherwise the default is `Cluster`.
+  externalTrafficPolicy: ""
   annotations: {}

@@ -59,7 +59,15 @@ spec:
             httpGet: { path: /readyz, port: admin }
             periodSeconds: 5
             timeoutSeconds: 3
+            {{- if and $isGateway (eq ($.Values.service.externalTrafficPolicy | toString) "Local") }}
+            {{- /*
+            /readyz fails while a gateway drains. Its node drops connections as soon as the probe has failed, although
+            the load balancer may still send them, so the probe must outlast the drain.
+            */}}
+            failureThreshold: {{ add 2 (div $values.drainSeconds 5) }}
+            {{- else }}
             failureThreshold: 2
+            {{- end }}
           # Not /readyz, because a restart would not fix a backend's outage.
           livenessProbe:
             httpGet: { path: /healthz, port: admin }

@@ -1,5 +1,23 @@
 {{- $name := include "hookgate.name" . }}
-{{- $gateways := dict "root" . "role" "gateway" -}}
+{{- $gateways := dict "root" . "role" "gateway" }}
+{{- $policy := .Values.service.externalTrafficPolicy }}
+{{- $isExternal := ne .Values.service.type "ClusterIP" }}
+{{- if and $policy (not $isExternal) }}
+  {{- fail "service.externalTrafficPolicy needs the service.type LoadBalancer or NodePort" }}
+{{- end }}
+{{- /* Neither policy is a safe default for an allowlist. The sources of the API can get one at any time. */}}
+{{- $mayHaveAllowlist := .Values.config.api }}
+{{- range .Values.config.tenants }}
+  {{- range .sources }}
+    {{- $mayHaveAllowlist = or $mayHaveAllowlist .allow_from }}
+  {{- end }}
+{{- end }}
+{{- if and $isExternal $mayHaveAllowlist (not $policy) }}
+  {{- fail (print
+    "service.externalTrafficPolicy is required, because `allow_from` in `config` or in the API needs the senders' addresses\n"
+    "hint: set it to Local, which keeps them, or to Cluster if a trusted proxy reports them or no source has `allow_from`"
+  ) }}
+{{- end -}}
 apiVersion: v1
 kind: Service
 metadata:
@@ -9,6 +27,9 @@ metadata:
   {{- end }}
 spec:
   type: {{ .Values.service.type }}
+  {{- with $policy }}
+  externalTrafficPolicy: {{ . }}
+  {{- end }}
   selector: {{- include "hookgate.selector" $gateways | nindent 4 }}
   ports:
     - { name: webhooks, port: {{ int .Values.service.port }}, targetPort: webhooks }
