@@ -111,8 +111,11 @@ class Release(Namespace):
         manifests = self.helm("get", "manifest", "hookgate") + self.helm("get", "hooks", "hookgate")
         require(not any(secret in manifests for secret in SECRETS), "the release contains a secret")
 
-    def configuration(self) -> Json:
-        return tomllib.loads(self.get("configmaps", "hookgate")["data"]["hookgate.toml"])
+    def configuration(self, resource: str = "deployments", name: str = "hookgate-gateway") -> Json:
+        """Returns the file that a pod of the workload would read if it started now."""
+        volumes = self.get(resource, name)["spec"]["template"]["spec"]["volumes"]
+        (volume,) = (volume for volume in volumes if volume["name"] == "config")
+        return tomllib.loads(self.files(volume)["hookgate.toml"].decode())
 
     def selected(self, selector: dict[str, str]) -> list[str]:
         """Returns the Deployments whose pods match."""
@@ -182,6 +185,45 @@ def check_text(fleet: Fleet, cluster: Cluster) -> None:
     # Compared as JSON, in which 5 differs from 5.0.
     require(json.dumps(options, sort_keys=True) == json.dumps(OPTIONS, sort_keys=True), f"the values became {options}")
     report("text, keys and numbers of the values are unchanged in hookgate.toml")
+
+
+def check_failed_rollout(fleet: Fleet, cluster: Cluster) -> None:
+    release = Release(fleet, cluster, "rollout")
+
+    def deploy(command: str, version: int) -> None:
+        tenants = {"acme": {"sources": {"github": {"options": {"version": version, "text": TEXT}}}}}
+        values = {"config": {"tenants": tenants}, "migration": {"enabled": False}}
+        release.deploy(command, [POSTGRES, values_file(fleet, "rollout", values)], run_job=None)
+
+    def version_of(resource: str, name: str) -> int:
+        options = release.configuration(resource, name)["tenants"]["acme"]["sources"]["github"]["options"]
+        require(options["text"] == TEXT, f"the text in the file of {name} became {options['text']!r}")
+        return int(options["version"])
+
+    deploy("install", 1)
+    roles = "hookgate-gateway", "hookgate-worker"
+    for role in roles:
+        release.create_replica_set(f"{role}-1", role)
+    # No new pod becomes ready, so the first ones remain.
+    for version in 1, 2, 3:
+        deploy("upgrade", version)
+        for role in roles:
+            require(version_of("deployments", role) == version, f"new pods of {role} do not get the new file")
+            require(version_of("replicasets", f"{role}-1") == 1, f"old pods of {role} get the new file")
+    release.helm("rollback", "hookgate", "1")
+    require(version_of("deployments", "hookgate-gateway") == 1, "`helm rollback` does not restore the file")
+
+    release.remove_pods("hookgate-gateway-1")
+    deploy("upgrade", 4)
+    require(version_of("replicasets", "hookgate-worker-1") == 1, "old workers get the new file")
+    release.remove_pods("hookgate-worker-1")
+    deploy("upgrade", 5)
+    require(len(release.objects("configmaps")) == 1, "a ConfigMap that no pod uses was kept")
+    release.create_replica_set("hookgate-gateway-5", "hookgate-gateway")
+    deploy("upgrade", 6)
+    release.helm("uninstall", "hookgate")
+    require(not release.objects("configmaps"), "`helm uninstall` left a ConfigMap")
+    report("old pods keep their configuration through failed rollouts, and unused ConfigMaps are removed")
 
 
 def check_load_balancer(fleet: Fleet, cluster: Cluster) -> None:
@@ -284,11 +326,8 @@ def check_upgrade(fleet: Fleet, release: Release, old_gateway: int) -> None:
         "gateway": role,
         "worker": role,
     }
-    before = release.objects("deployments")
     release.deploy("upgrade", [POSTGRES, values_file(fleet, "upgrade", values)], migrate)
-    for name, after in release.objects("deployments").items():
-        old, new = (found["spec"]["template"]["metadata"]["annotations"] for found in (before[name], after))
-        require(old["checksum/config"] != new["checksum/config"], f"a new configuration does not restart {name}")
+    for name in "hookgate-gateway", "hookgate-worker":
         target = release.get("horizontalpodautoscalers", name)["spec"]["scaleTargetRef"]
         require(target["name"] == name, f"the autoscaler {name} scales {target}")
     require(release.get("services", "hookgate-api")["spec"]["type"] == "ClusterIP", "the API is public")
@@ -331,6 +370,7 @@ def main() -> None:
         cluster = Cluster(fleet)
         check_values(cluster)
         check_text(fleet, cluster)
+        check_failed_rollout(fleet, cluster)
         check_load_balancer(fleet, cluster)
         check_aws(fleet, cluster)
         check_postgres(fleet, cluster)

@@ -22,6 +22,7 @@ API_GROUPS = {
     "horizontalpodautoscalers": "apis/autoscaling/v2",
     "jobs": "apis/batch/v1",
     "poddisruptionbudgets": "apis/policy/v1",
+    "replicasets": "apis/apps/v1",
 }
 
 
@@ -128,6 +129,15 @@ class Namespace:
         conditions = [{"type": condition, "status": "True"} for condition in ("SuccessCriteriaMet", "Complete")]
         status = {"startTime": time, "completionTime": time, "succeeded": 1, "conditions": conditions}
         self.cluster.call("PATCH", f"{self.path('jobs')}/{job['metadata']['name']}/status", {"status": status})
+
+    def create_replica_set(self, name: str, deployment: str) -> None:
+        """Creates the ReplicaSet of a Deployment's current template, as the deployment controller would."""
+        spec = self.get("deployments", deployment)["spec"]
+        metadata = {"name": name, "labels": spec["template"]["metadata"]["labels"]}
+        self.create("replicasets", name, metadata=metadata, spec={key: spec[key] for key in ("selector", "template")})
+
+    def remove_pods(self, replica_set: str) -> None:
+        self.cluster.call("PATCH", f"{self.path('replicasets')}/{replica_set}", {"spec": {"replicas": 0}})
 
     def files(self, volume: Json) -> dict[str, bytes]:
         """Returns a volume's files. Fails if an object that it names does not exist."""

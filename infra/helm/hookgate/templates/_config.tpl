@@ -21,3 +21,8 @@
   {{- /* Quoted, because a block scalar cannot hold every character. */ -}}
 hookgate.toml: {{ printf "%s\n" $toml | quote }}
 {{- end -}}
+
+{{/* The name of that ConfigMap. A new name restarts the pods, which new listeners, stores and limits require. */}}
+{{- define "hookgate.configName" -}}
+{{ include "hookgate.name" . }}-{{ include "hookgate.config" . | sha256sum | trunc 12 }}
+{{- end -}}

@@ -29,12 +29,9 @@ labels:
 
 {{- define "hookgate.podMetadata" -}}
 labels: {{- merge (include "hookgate.selector" . | fromYaml) .values.podLabels | toYaml | nindent 2 }}
-annotations:
-  {{- /* Listeners, stores and limits change only at a restart. */}}
-  checksum/config: {{ include "hookgate.config" .root | sha256sum | quote }}
-  {{- with .values.podAnnotations }}
-  {{- toYaml . | nindent 2 }}
-  {{- end }}
+{{- with .values.podAnnotations }}
+annotations: {{- toYaml . | nindent 2 }}
+{{- end }}
 {{- end -}}
 
 {{/* Also takes the name of the ConfigMap in `configMap`. */}}

@@ -1,6 +1,6 @@
 {{- range $role := list "gateway" "worker" }}
 {{- $values := get $.Values $role }}
-{{- $context := dict "root" $ "role" $role "values" $values "configMap" (include "hookgate.name" $) }}
+{{- $context := dict "root" $ "role" $role "values" $values "configMap" (include "hookgate.configName" $) }}
 {{- $isGateway := eq $role "gateway" }}
 ---
 apiVersion: v1
