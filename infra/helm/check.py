@@ -5,6 +5,7 @@ test.sh installs the tools, and runs this file.
 
 import json
 import os
+import re
 import secrets
 import signal
 import subprocess
@@ -23,6 +24,7 @@ HERE = Path(__file__).resolve().parent
 CHART = HERE / "hookgate"
 POSTGRES = HERE / "examples/postgres.yaml"
 AWS = HERE / "examples/aws.yaml"
+CLOUDNATIVEPG = HERE / "examples/cloudnativepg.yaml"
 DESTINATION = "http://orders.shop.svc:8000/events"
 # The contents of the Secrets.
 API_TOKEN, ENCRYPTION_KEY, PASSWORD, WEBHOOK_SECRET = SECRETS = [secrets.token_hex() for _ in range(4)]
@@ -164,9 +166,9 @@ def send_through(fleet: Fleet, ports: list[int], secret: str, key: int) -> None:
 
 
 def check_values(cluster: Cluster) -> None:
-    for example in POSTGRES, AWS:
+    for example in POSTGRES, AWS, CLOUDNATIVEPG:
         run(["helm", "lint", "--strict", CHART, "--values", example], env=cluster.environment)
-    report("`helm lint` passes with both examples")
+    report("`helm lint` passes with each example")
     for example, setting, word in BAD_VALUES:
         command = ["helm", "template", str(CHART), f"--values={example}", f"--set={setting}"]
         done = subprocess.run(command, capture_output=True, text=True, env=cluster.environment)
@@ -260,6 +262,28 @@ def check_aws(fleet: Fleet, cluster: Cluster) -> None:
             annotations = release.get("serviceaccounts", f"hookgate-{role}")["metadata"]["annotations"]
             require(annotations["eks.amazonaws.com/role-arn"].endswith(role), f"the {role} has another IAM role")
         report(f"AWS with {store}: `helm {command}` succeeds, and both roles pass `hookgate check --offline`")
+
+
+def check_cloudnativepg(fleet: Fleet, cluster: Cluster) -> None:
+    release = Release(fleet, cluster, "cloudnativepg")
+    url = f"postgresql://hookgate:{PASSWORD}@hookgate-db-rw.cloudnativepg:5432/hookgate"
+    authority = "a certificate"
+    # The operator names its Secrets after the cluster.
+    (name,) = re.findall(r"^  name: (.+)", (HERE / "examples/cloudnativepg-cluster.yaml").read_text(), re.MULTILINE)
+    release.create("secrets", f"{name}-app", stringData={"uri": url, "username": "hookgate", "password": PASSWORD})
+    release.create("secrets", f"{name}-ca", stringData={"ca.crt": authority, "ca.key": "a private key"})
+
+    def check_pod(pod: Pod) -> None:
+        role = pod.container["name"]
+        require(pod.environment["PGSSLMODE"] == "verify-full", f"{role} does not verify the database's name")
+        require(Path(pod.environment["PGSSLROOTCERT"]).read_text() == authority, f"{role} lacks the authority")
+        require((pod.root / "secrets/DATABASE_URL").read_text() == url, f"{role} lacks the URL")
+        require(not list(pod.root.rglob("ca.key")), f"{role} has the authority's private key")
+
+    release.deploy("install", [CLOUDNATIVEPG], check_pod)
+    for role in "gateway", "worker":
+        check_pod(release.pod(release.get("deployments", f"hookgate-{role}")))
+    report("CloudNativePG: the migration job and both roles get the URL and the authority, but not its key")
 
 
 def check_postgres(fleet: Fleet, cluster: Cluster) -> None:
@@ -373,6 +397,7 @@ def main() -> None:
         check_failed_rollout(fleet, cluster)
         check_load_balancer(fleet, cluster)
         check_aws(fleet, cluster)
+        check_cloudnativepg(fleet, cluster)
         check_postgres(fleet, cluster)
     with running_fleet() as fleet:
         check_compose(fleet)

@@ -158,7 +158,7 @@ class Namespace:
     def prepare(self, workload: Json, parent: Path, addresses: dict[str, str]) -> "Pod":
         """Has the API server admit a pod of a Deployment or Job, and writes its volumes to a directory in `parent`.
 
-        In the arguments and the configuration, only mount paths, listeners and `addresses` are replaced.
+        In the arguments, the environment and the configuration, only mount paths, listeners and `addresses` are replaced.
         """
         template = workload["spec"]["template"]
         pod = {"metadata": template["metadata"] | {"name": "admission"}, "spec": template["spec"]}
@@ -182,8 +182,11 @@ class Namespace:
         for path, files in mounts.items():
             write_volume(root / path[1:], files)
 
-        arguments = [f"{root}{argument}" if argument.startswith("/") else argument for argument in container["args"]]
-        environment = {variable["name"]: self.value(variable) for variable in container.get("env", [])}
+        def localize(text: str) -> str:
+            return f"{root}{text}" if text.startswith("/") else text
+
+        arguments = [localize(argument) for argument in container["args"]]
+        environment = {variable["name"]: localize(self.value(variable)) for variable in container.get("env", [])}
         ports = {port["name"]: listeners[port["containerPort"]] for port in container.get("ports", [])}
         return Pod(container, [str(HOOKGATE), *arguments], environment, ports, root)
 
