@@ -346,7 +346,11 @@ def check_upgrade(fleet: Fleet, release: Release, old_gateway: int) -> None:
         "secrets": [{"name": "hookgate"}, {"name": "api", "items": [{"key": "key", "path": "ENCRYPTION_KEY"}]}],
         "env": [{"name": "API_TOKEN", "valueFrom": {"secretKeyRef": {"name": "api", "key": "token"}}}],
         "pluginVolume": {"configMap": {"name": "plugins"}},
-        "service": {"type": "LoadBalancer", "externalTrafficPolicy": "Cluster", "annotations": {"example.com/internal": "true"}},
+        "service": {
+            "type": "LoadBalancer",
+            "externalTrafficPolicy": "Cluster",
+            "annotations": {"example.com/internal": "true"},
+        },
         "gateway": role,
         "worker": role,
     }
