@@ -29,6 +29,7 @@ x-hookgate: &hookgate
       listen = "0.0.0.0:8081"
       token = "env:ADMIN_TOKEN"
 
+      # Each process opens up to `max_connections` (7) connections, which all of its stores share.
       [databases.main]
       url = "postgres://hookgate@postgres:5432/hookgate?sslmode=disable"
       password = "env:DATABASE_PASSWORD"
@@ -37,6 +38,8 @@ x-hookgate: &hookgate
       kind = "postgres"
       database = "main"
 
+      # Without [payloads], the queue's database also stores large bodies. It takes no spill while it is down, so in
+      # production, add [payloads] with an S3 URL, or `recover` to a source whose provider never retries.
       [queue]
       kind = "postgres"
       database = "main"

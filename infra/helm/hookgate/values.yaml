@@ -7,7 +7,8 @@ image:
   # The names of existing Secrets.
   pullSecrets: []
 
-# With `postgres`, the claims, the queue and the parking store are in the database at /secrets/DATABASE_URL.
+# With `postgres`, the claims, the queue and the parking store are in the database at /secrets/DATABASE_URL. So are
+# large bodies, unless `config.payloads.url` names a bucket.
 # With `aws`, `config` must name the queue, its dead-letter queue, the claim store and the parking store.
 backend: postgres
 
