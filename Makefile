@@ -18,7 +18,7 @@ BINDINGS := --locked --manifest-path scripts/bindings/Cargo.toml --target-dir $(
 LOGS := --locked --manifest-path tests/bench/logs/Cargo.toml --target-dir $(TARGET)/bench/logs
 
 .PHONY: help setup backends build plugins bindings languages demo demo-fleet console story shop docs test-programs test test-backends \
-	test-console test-freshness test-scripts install-check chaos model fuzz bench bench-compare bench-stages bench-logs \
+	test-console test-freshness test-scripts test-warehouses install-check chaos model fuzz bench bench-compare bench-stages bench-logs \
 	lint lint-docs lint-bindings lint-workflows lint-logs deny \
 	infra-check infra-plans infra-docs infra-image infra-helm infra-e2e package package-check package-machine clean clean-cache
 
@@ -96,6 +96,10 @@ test-freshness: backends test-programs ## Test the freshness library with Postgr
 
 test-scripts: backends ## Test the scripts of the build and of CI
 	python3 -B -m unittest discover --start-directory scripts/tests
+
+test-warehouses: build ## Run the printed Snowflake statements in an emulator, and parse those for BigQuery
+	@. scripts/install.sh && pip_install tests/warehouses/requirements.txt $(TARGET)/warehouses "fakesnow and sqlglot" --no-compile
+	$(TARGET)/warehouses/bin/python -B -m unittest discover --start-directory tests/warehouses
 
 install-check: setup ## Install gateway and worker with `cargo install --git`, and send an event through both
 	@$(CACHED) scripts/check-install.sh

@@ -139,6 +139,7 @@ class InputsOfThisProject(unittest.TestCase):
             "Cargo.lock": packaging | {"deny", "install-check", "languages", "lint-docs"} | levels,
             "Makefile": {"test-scripts"},
             "crates/console/src/form.rs": {"test-console"},
+            "crates/destinations/src/merge/statements.rs": {"test-warehouses"},
             "crates/plugin-host/src/transform/call.rs": {"languages", "test-console"},
             "crates/worker/src/config/preview.rs": {"test-console"},
             "crates/freshness/src/position.rs": {"test-freshness"},
