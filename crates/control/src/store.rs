@@ -50,7 +50,7 @@ impl ControlStore {
         match location {
             Location::Directory(directory) => Self::open_file(&directory.join(FILE_NAME)),
             Location::Postgres { schema, connect } => {
-                Self::migrate_schema(Database::connect(connect, schema)?)
+                Self::migrate_schema(Database::connect(connect, schema))
             }
         }
     }
@@ -64,7 +64,7 @@ impl ControlStore {
         match location {
             Location::Directory(directory) => Self::open_existing_file(&directory.join(FILE_NAME)),
             Location::Postgres { schema, connect } => {
-                Self::from_existing_database(Database::connect(connect, schema)?)
+                Self::from_existing_database(Database::connect(connect, schema))
             }
         }
     }
@@ -137,7 +137,13 @@ impl ControlStore {
 
     #[cfg(test)]
     pub(crate) fn execute(&self, sql: &str) -> Vec<hookgate_sql::Row> {
-        self.database.query(sql, &[]).unwrap()
+        match (&self.database, sql) {
+            (Database::Postgres(connection, _), "BEGIN") => connection.begin("").unwrap(),
+            (Database::Postgres(connection, _), "COMMIT") => connection.commit().unwrap(),
+            (Database::Postgres(connection, _), "ROLLBACK") => connection.roll_back(),
+            _ => return self.database.query(sql, &[]).unwrap(),
+        }
+        Vec::new()
     }
 }
 

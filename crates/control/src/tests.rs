@@ -27,6 +27,7 @@ use axum::body::Body;
 use axum::http::{HeaderMap, Request};
 use hookgate_backends::postgres::Postgres;
 use hookgate_history::{DeliveryRecord, HistoryStore, Record, Retention};
+use hookgate_postgres::{DatabaseSettings, Purpose};
 use hookgate_process::clock::{Clock as _, ManualClock};
 use hookgate_sql::Connecting;
 use http_body_util::BodyExt as _;
@@ -86,24 +87,21 @@ impl Site {
     }
 
     fn postgres() -> Self {
-        Self::from_url(Postgres::shared().url("postgres"))
+        Self::from_url(&Postgres::shared().url("postgres"))
     }
 
-    fn from_url(url: String) -> Self {
+    fn from_url(url: &str) -> Self {
         let site = Self::sqlite();
         let is_down = Arc::clone(&site.is_down);
+        let borrow = DatabaseSettings::from_url(url)
+            .unwrap()
+            .for_store(Purpose::Other);
         let connect = move || -> Connecting {
-            let url = url.clone();
-            let is_down = is_down.load(SeqCst);
-            Box::pin(async move {
-                let connect_result = tokio_postgres::connect(&url, tokio_postgres::NoTls).await;
-                let (client, socket) = connect_result
-                    .ok()
-                    .filter(|_| !is_down)
-                    .ok_or("no connection")?;
-                tokio::spawn(socket);
-                Ok(client)
-            })
+            if is_down.load(SeqCst) {
+                Box::pin(async { Err("no connection".to_owned()) })
+            } else {
+                borrow()
+            }
         };
         let schema = format!("control_{}", fastrand::u64(..));
         Self {
@@ -377,7 +375,7 @@ contract! {
 #[test]
 fn a_transaction_pooler_works() {
     let pooler = Postgres::shared().pooler().unwrap();
-    let process = Site::from_url(pooler.url("postgres")).start();
+    let process = Site::from_url(&pooler.url("postgres")).start();
     let token = process.create_tenant("acme");
     process.expect(&token, "PUT tenants/acme/sources/gh", &source("a"), 201);
     assert_eq!(process.applied_config("acme").unwrap().secrets, ["a"]);

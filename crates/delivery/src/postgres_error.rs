@@ -75,6 +75,8 @@ pub fn describe(error: &Error) -> String {
     text
 }
 
+/// The hint for a server that cannot be reached.
+pub const ADDRESS_HINT: &str = "check the URL's host and port, and that PostgreSQL is running";
 const PASSWORD_HINT: &str = "check the URL's user, and `password` or PGPASSWORD";
 const READ_ONLY_HINT: &str =
     "use the primary's host in the URL, or list all hosts that can become the primary";
@@ -88,14 +90,11 @@ const CONNECTION_HINTS: [(&str, &str); 5] = [
     (
         "invalid peer certificate",
         "use the host name from the server's certificate, and add its certificate authority to the URL as \
-         `sslrootcert=FILE`",
+         `sslrootcert=FILE`, or set PGSSLROOTCERT",
     ),
     ("password missing", PASSWORD_HINT),
     ("does not allow writes", READ_ONLY_HINT),
-    (
-        "error connecting",
-        "check the URL's host and port, and that PostgreSQL is running",
-    ),
+    ("error connecting", ADDRESS_HINT),
 ];
 
 fn sqlstate_hint(code: &str) -> Option<&'static str> {
@@ -108,7 +107,9 @@ fn sqlstate_hint(code: &str) -> Option<&'static str> {
         "3D000" => "create the database, or correct its name in the URL",
         "42501" => "grant this privilege to the role in the URL",
         "53100" => "free up space on the database's disk",
-        "53300" => "lower the worker's `max_connections`, or use a connection pooler",
+        "53300" => {
+            "lower the database's `max_connections` in Hookgate's file, or use a connection pooler"
+        }
         _ => return None,
     })
 }

@@ -118,7 +118,9 @@ impl Postgres {
         let mut tables = vec!["processed_events"];
         tables.extend(self.inbox.then_some("webhook_events"));
         tables.extend(self.guards_sequence.then_some("key_sequences"));
-        database.check(&tables).await?;
+        let mut functions = vec!["commit_durably", "is_first", "take_event"];
+        functions.extend(self.guards_sequence.then_some("take_sequence"));
+        database.check(&tables, &functions).await?;
         let Some(function) = &self.function else {
             return Ok(());
         };

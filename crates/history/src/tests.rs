@@ -15,6 +15,7 @@ use std::time::Duration;
 
 use hookgate_backends::postgres::Postgres;
 use hookgate_message::{Encoding, Message, attribute};
+use hookgate_postgres::{DatabaseSettings, Purpose};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 use uuid::Uuid;
@@ -47,26 +48,16 @@ impl Site {
     }
 
     fn postgres() -> Self {
-        Self::from_url(Postgres::shared().url("postgres"))
+        Self::from_url(&Postgres::shared().url("postgres"))
     }
 
-    fn from_url(url: String) -> Self {
-        let connect = move || -> Connecting {
-            let url = url.clone();
-            Box::pin(async move {
-                let (client, socket) = tokio_postgres::connect(&url, tokio_postgres::NoTls)
-                    .await
-                    .map_err(|error| error.to_string())?;
-                tokio::spawn(socket);
-                Ok(client)
-            })
-        };
+    fn from_url(url: &str) -> Self {
+        let connect = DatabaseSettings::from_url(url)
+            .unwrap()
+            .for_store(Purpose::Other);
         let schema = format!("history_{}", fastrand::u64(..));
         Self {
-            location: Location::Postgres {
-                schema,
-                connect: Arc::new(connect),
-            },
+            location: Location::Postgres { schema, connect },
             _directory: None,
         }
     }
@@ -253,7 +244,7 @@ contract! {
 #[test]
 fn a_transaction_pooler_works() {
     let pooler = Postgres::shared().pooler().unwrap();
-    let mut store = Site::from_url(pooler.url("postgres")).store();
+    let mut store = Site::from_url(&pooler.url("postgres")).store();
     for n in 0..5 {
         store.write(&[Sample::new("a", n).record()]).unwrap();
     }
@@ -276,10 +267,10 @@ fn a_database_needs_utf8_and_may_publish_all_of_its_tables() {
             .block_on(database.client.batch_execute(sql))
             .unwrap();
     }
-    let mut store = Site::from_url(database.url.clone()).store();
+    let mut store = Site::from_url(&database.url).store();
     store.write(&[Sample::new("a", 0).record()]).unwrap();
     assert_eq!(store.erase_tenant("acme", START_MS, drop).unwrap(), 1);
-    let error = HistoryStore::create(&Site::from_url(Postgres::shared().url(&latin)).location)
+    let error = HistoryStore::create(&Site::from_url(&Postgres::shared().url(&latin)).location)
         .err()
         .unwrap();
     assert!(error.to_string().contains("ENCODING 'UTF8'"), "{error}");

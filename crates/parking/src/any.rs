@@ -25,6 +25,15 @@ pub enum ParkingSettings {
 }
 
 impl ParkingSettings {
+    /// Returns whether a running store can take over the `other` settings.
+    #[doc(hidden)]
+    pub fn can_change_to(&self, other: &Self) -> bool {
+        match (self, other) {
+            (Self::Database(database), Self::Database(other)) => database.can_change_to(other),
+            _ => self == other,
+        }
+    }
+
     /// Returns the store's directory, or `None` if the store is not a file.
     #[doc(hidden)]
     pub fn directory(&self) -> Option<&Path> {

@@ -22,7 +22,7 @@ use hookgate_delivery::parking::{
     checksum, lease_duration,
 };
 use hookgate_postgres::session::{Parameter, Session};
-use hookgate_postgres::{Database, DatabaseSettings};
+use hookgate_postgres::{Database, DatabaseSettings, Purpose, RequiredVersion};
 use tokio_postgres::Row;
 
 const TABLES: [&str; 4] = [
@@ -47,7 +47,7 @@ impl PostgresParking {
     /// Creates the store without connecting to the database.
     pub fn new(settings: DatabaseSettings) -> Self {
         Self {
-            database: Database::new(settings),
+            database: Database::for_store(settings, RequiredVersion::Inbox, Purpose::Delivery),
             worker: format!("{:032x}", fastrand::u128(..)),
             has_backlog: Arc::default(),
             lookups: Arc::default(),
@@ -56,9 +56,9 @@ impl PostgresParking {
 
     /// Checks the schema version and the role's privileges.
     pub async fn check(&self) -> Result<(), ParkingError> {
-        self.database.check(&TABLES).await?;
+        self.database.check(&TABLES, &["commit_durably"]).await?;
         if self.has_backlog().await? {
-            self.database.check(&backlog::TABLES).await?;
+            self.database.check(&backlog::TABLES, &[]).await?;
         }
         Ok(())
     }

@@ -9,6 +9,7 @@ use tokio::time::timeout;
 use crate::directory::Directory;
 use crate::location::PayloadLocation;
 use crate::objects::Objects as _;
+use crate::postgres::PostgresObjects;
 use crate::s3::S3Objects;
 use crate::store::timeout_for;
 
@@ -30,7 +31,7 @@ async fn with_timeout<T>(calls: impl Future<Output = io::Result<T>>) -> io::Resu
 impl PayloadLocation {
     fn s3_objects(&self) -> Option<S3Objects> {
         match self {
-            Self::Directory(_) => None,
+            Self::Directory(_) | Self::Postgres { .. } => None,
             Self::S3 {
                 bucket,
                 prefix,
@@ -39,7 +40,7 @@ impl PayloadLocation {
         }
     }
 
-    /// Creates the bucket in an emulator, unless it exists or the store is a directory.
+    /// Creates the bucket in an emulator, unless it exists or the store is not in S3.
     pub async fn create_bucket(&self) -> io::Result<()> {
         match self.s3_objects() {
             Some(objects) => with_timeout(Box::pin(objects.create_bucket())).await,
@@ -47,7 +48,7 @@ impl PayloadLocation {
         }
     }
 
-    /// Tries each S3 action that `access` needs, on an object that no tenant can have. A directory has no such actions.
+    /// Tries each S3 action that `access` needs, on an object that no tenant can have. Other stores have no such actions.
     pub async fn probe(&self, area: &str, access: AreaAccess) -> Probes {
         let mut probes = Probes::new(format!("{self}{area}*"));
         let Some(objects) = self.s3_objects() else {
@@ -71,6 +72,18 @@ impl PayloadLocation {
         probes
     }
 
+    /// Returns whether this is a reachable database in which events are spilled, or which has the body of a waiting event.
+    pub async fn has_events_in_database(&self) -> bool {
+        let Self::Postgres { database, .. } = self else {
+            return false;
+        };
+        let objects = PostgresObjects::new(database.as_deref());
+        matches!(
+            timeout(timeout_for(0), objects.has_events()).await,
+            Ok(Ok(true))
+        )
+    }
+
     /// Checks that this process can use an area of the store. A directory is left unchanged, because the check may run as
     /// another user.
     pub async fn check(&self, area: &str) -> Result<(), PayloadError> {
@@ -85,6 +98,11 @@ impl PayloadLocation {
                 prefix,
                 aws,
             } => S3Objects::new(bucket, prefix, aws),
+            Self::Postgres { database, .. } => {
+                let objects = PostgresObjects::new(database.as_deref());
+                let result = with_timeout(Box::pin(objects.check_privileges())).await;
+                return result.map_err(|error| self.unavailable_error("write", &error));
+            }
         };
         let key = format!("{area}check");
         let mut operation = "write";

@@ -1,15 +1,16 @@
-//! The payload store, which holds the events that the queue cannot take. It is a directory or a prefix in S3.
+//! The payload store, which holds the events that the queue cannot take. It is a directory, a prefix in S3, or the
+//! queue's database.
 //!
 //! | Area | Contents | Removed |
 //! |---|---|---|
-//! | [`LARGE_PREFIX`] | The bodies of pointer messages | With their messages in the embedded queue, or else after the queue's retention |
+//! | [`LARGE_PREFIX`] | The bodies of pointer messages | With their messages in the embedded queue, an hour after those in PostgreSQL, or else after the queue's retention |
 //! | [`KEPT_PREFIX`] | A copy of such a body for each backlog entry or parked event | With that record |
 //! | [`SPILL_PREFIX`] | Events that have been accepted but not queued yet | Once they are queued |
 //!
 //! | Module | Responsibility |
 //! |---|---|
 //! | `location` | Parses and describes the store's location |
-//! | `objects` | The interface that `directory` and `s3` implement |
+//! | `objects` | The interface that `directory`, `s3` and `postgres` implement |
 //! | `store` | [`PayloadStore`], which adds key validation, timeouts, logs and metrics |
 //! | `large` | Writes, verifies and copies the objects of pointer messages |
 //! | `access` | Tries the operations, and creates a bucket in an emulator |
@@ -22,6 +23,7 @@ mod lifecycle;
 mod location;
 mod mount;
 mod objects;
+mod postgres;
 mod s3;
 mod store;
 #[cfg(test)]

@@ -5,11 +5,15 @@ use std::path::{Path, PathBuf};
 
 use hookgate_aws::AwsSettings;
 use hookgate_message::ObjectLocation;
+use hookgate_postgres::DatabaseSettings;
 
 use crate::objects::is_valid_key;
 
 /// The bucket that pointers name if the store is a directory.
 const DIRECTORY_BUCKET: &str = "hookgate-payloads";
+
+/// The bucket that pointers name if the store is a database.
+const DATABASE_BUCKET: &str = "hookgate-database";
 
 /// The maximum length of a prefix, which leaves room for the rest of a key within the 1,024 bytes that S3 allows.
 const MAX_PREFIX_LENGTH: usize = 512;
@@ -27,6 +31,13 @@ pub enum PayloadLocation {
         prefix: String,
         /// The region, endpoint and proxy.
         aws: Box<AwsSettings>,
+    },
+    /// Tables in the queue's database.
+    Postgres {
+        /// The name in `[databases.NAME]`.
+        name: String,
+        /// The database's settings, once its secrets have been read. Without them, every operation fails.
+        database: Option<Box<DatabaseSettings>>,
     },
 }
 
@@ -63,11 +74,11 @@ impl PayloadLocation {
         })
     }
 
-    /// Returns the directory, or `None` if the store is in S3.
+    /// Returns the directory, or `None` if the store is not one.
     pub fn directory(&self) -> Option<&Path> {
         match self {
             Self::Directory(path) => Some(path),
-            Self::S3 { .. } => None,
+            Self::S3 { .. } | Self::Postgres { .. } => None,
         }
     }
 
@@ -75,6 +86,7 @@ impl PayloadLocation {
     pub(crate) fn locate(&self, key: &str) -> ObjectLocation {
         let (bucket, prefix) = match self {
             Self::Directory(_) => (DIRECTORY_BUCKET, ""),
+            Self::Postgres { .. } => (DATABASE_BUCKET, ""),
             Self::S3 { bucket, prefix, .. } => (&**bucket, &**prefix),
         };
         ObjectLocation {
@@ -89,6 +101,7 @@ impl fmt::Display for PayloadLocation {
         match self {
             Self::Directory(path) => path.display().fmt(f),
             Self::S3 { bucket, prefix, .. } => write!(f, "s3://{bucket}/{prefix}"),
+            Self::Postgres { name, .. } => write!(f, "the database `{name}`"),
         }
     }
 }

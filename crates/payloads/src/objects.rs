@@ -1,4 +1,4 @@
-//! The interface between the payload store and a directory or a bucket.
+//! The interface between the payload store and a directory, a bucket or a database.
 
 use std::io;
 use std::time::Duration;
@@ -45,8 +45,19 @@ pub trait Objects: Send + Sync {
     /// Deletes an object if it exists. It may return after a power failure.
     async fn delete(&self, key: &str) -> io::Result<()>;
 
-    /// Records that a consumer has got a large body, if this store removes such bodies early.
+    /// Deletes some of the objects below `prefix` that were last written before a time in milliseconds, and returns whether
+    /// there were any. A store that has another way to remove old objects does nothing.
+    async fn expire_some(&self, _prefix: &str, _written_before: u64) -> io::Result<bool> {
+        Ok(false)
+    }
+
+    /// Records that a consumer has got a large body, if this store counts such bodies or removes them early.
     async fn mark_fetched(&self, _key: &str) {}
+
+    /// Returns each tenant's size of the large bodies that no consumer has got yet, if the store can add them up by itself.
+    async fn queued_bytes(&self) -> io::Result<Vec<(String, u64)>> {
+        Ok(Vec::new())
+    }
 
     /// Returns whether the latest write that was rejected for lack of space would still be rejected.
     fn is_full(&self) -> bool {

@@ -1,4 +1,4 @@
-//! Adds key validation, timeouts, logs and metrics to a directory or a bucket.
+//! Adds key validation, timeouts, logs and metrics to a directory, a bucket or a database.
 
 use std::collections::HashMap;
 use std::io;
@@ -15,7 +15,8 @@ use tokio::time::{Instant, timeout};
 
 use crate::directory::Directory;
 use crate::location::PayloadLocation;
-use crate::objects::{ListedObject, Objects, is_valid_key, transfer_time};
+use crate::objects::{LARGE_PREFIX, ListedObject, Objects, is_valid_key, transfer_time};
+use crate::postgres::PostgresObjects;
 use crate::s3::S3Objects;
 
 const LOG_TARGET: &str = "hookgate::payloads";
@@ -56,6 +57,9 @@ impl PayloadStore {
                 prefix,
                 aws,
             } => Box::new(S3Objects::new(bucket, prefix, aws)),
+            PayloadLocation::Postgres { database, .. } => {
+                Box::new(PostgresObjects::new(database.as_deref()))
+            }
         };
         Self::with_objects(location, objects, errors)
     }
@@ -147,6 +151,11 @@ impl PayloadStore {
         .await
     }
 
+    /// See [`Objects::queued_bytes`].
+    pub async fn queued_bytes(&self) -> Result<Vec<(String, u64)>, PayloadError> {
+        self.run("list", TIMEOUT, self.objects.queued_bytes()).await
+    }
+
     /// See [`Objects::is_full`].
     pub fn is_full(&self) -> bool {
         self.objects.is_full()
@@ -162,6 +171,20 @@ impl PayloadStore {
     pub async fn delete(&self, key: &str) -> Result<(), PayloadError> {
         self.run("delete", TIMEOUT, self.objects.delete(validate_key(key)?))
             .await
+    }
+
+    /// Deletes a database's large bodies that were last written before a time in milliseconds.
+    pub async fn expire_large(&self, written_before: u64) -> Result<(), PayloadError> {
+        let limit = timeout_for(MAX_LARGE_BODY);
+        while self
+            .run(
+                "delete",
+                limit,
+                self.objects.expire_some(LARGE_PREFIX, written_before),
+            )
+            .await?
+        {}
+        Ok(())
     }
 
     /// Returns the objects below `prefix`, which ends with a slash, in any order. Those that are written or deleted meanwhile
@@ -237,7 +260,7 @@ mod tests {
     use tokio::time::sleep;
 
     use super::*;
-    use crate::objects::{LARGE_PREFIX, SPILL_PREFIX};
+    use crate::objects::SPILL_PREFIX;
 
     /// An empty bucket that takes 30 seconds to list the spill.
     struct SlowListing;

@@ -1,11 +1,13 @@
-//! The contract of a payload store, for a directory and for an S3 server that checks signatures.
+//! The contract of a payload store, for a directory, a database and an S3 server that checks signatures.
 
 use std::process::Command;
 use std::sync::Arc;
 
 use hookgate_aws::AwsSettings;
+use hookgate_backends::postgres::Postgres;
 use hookgate_backends::s3::S3Server;
 use hookgate_message::{Message, ObjectDigest, ObjectLocation};
+use hookgate_postgres::{DatabaseSettings, testing};
 use prometheus_client::metrics::counter::Counter;
 use tokio::task::JoinSet;
 
@@ -171,6 +173,62 @@ async fn a_directory_meets_the_contract() {
         "Not a directory",
     )
     .await;
+}
+
+fn in_database(settings: DatabaseSettings) -> PayloadLocation {
+    PayloadLocation::Postgres {
+        name: "main".into(),
+        database: Some(settings.into()),
+    }
+}
+
+#[tokio::test]
+async fn postgres_meets_the_contract() {
+    assert_contract(in_database(testing::migrated().await.1)).await;
+    let sql = Postgres::shared().database().await.unwrap();
+    testing::create_schema(&sql, 7).await;
+    let location = in_database(DatabaseSettings::from_url(&sql.url).unwrap());
+    an_unusable_store_is_not_taken_for_an_empty_one(location, "the payload store needs 8").await;
+}
+
+#[tokio::test]
+async fn postgres_keeps_all_parts_of_an_object_together_and_expires_only_old_large_bodies() {
+    let (sql, settings) = testing::migrated().await;
+    let location = in_database(settings);
+    let store = PayloadStore::new(location.clone(), Counter::default());
+    let body = |n: u8| {
+        (0..=n)
+            .cycle()
+            .take(usize::from(n) * 100_000)
+            .collect::<bytes::Bytes>()
+    };
+    store.put("large/t/s/a", body(0)).await.unwrap();
+    let replace_and_read = async |n| {
+        store.put("large/t/s/a", body(n)).await.unwrap();
+        let found = store.get("large/t/s/a", 1 << 20).await.unwrap();
+        assert!(found == body(u8::try_from(found.len() / 100_000).unwrap()));
+    };
+    futures_util::future::join_all((0..10).map(replace_and_read)).await;
+
+    for n in 0..12 {
+        store.put(&format!("large/t/s/{n}"), body(3)).await.unwrap();
+    }
+    store.put("kept/x.marker", body(1)).await.unwrap();
+    assert!(!location.has_events_in_database().await);
+    assert_eq!(store.copy("large/t/s/0", "kept/x/a").await, Ok(true));
+    assert!(location.has_events_in_database().await);
+    sql.query("UPDATE hookgate.payload_objects SET written_at = to_timestamp(1)")
+        .await;
+    store.put("large/t/s/a", body(1)).await.unwrap();
+    store.expire_large(1000).await.unwrap();
+    assert_eq!(store.list(LARGE_PREFIX).await.unwrap().len(), 13);
+    store.expire_large(1001).await.unwrap();
+    let parts = "SELECT key, count(*) FROM hookgate.payload_parts GROUP BY 1 ORDER BY 1";
+    assert_eq!(
+        sql.query(parts).await,
+        "kept/x.marker|1\nkept/x/a|2\nlarge/t/s/a|1"
+    );
+    assert!(store.get("kept/x/a", 300_000).await.unwrap() == body(3));
 }
 
 /// Credentials come only from the environment, so this test runs itself in a process that has them.

@@ -1,24 +1,28 @@
 //! Runs one statement on a pooled connection, and reports whether a failed statement may have been committed.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
 
+use futures_util::future::join3;
 use hookgate_backend::store::StoreError;
 use hookgate_delivery::outcome::Failure;
-use hookgate_postgres::{Connection, Database, DatabaseSettings, RequiredVersion};
+use hookgate_postgres::{Connection, Database, DatabaseSettings, Purpose, RequiredVersion};
 use hookgate_process::clock::skew::ClockSkew;
 use hookgate_process::clock::{Clock as _, SystemClock};
 use tokio::time::timeout;
 use tokio_postgres::Row;
-use tokio_postgres::error::Severity;
+use tokio_postgres::error::{Severity, SqlState};
 use tokio_postgres::types::{ToSql, Type};
 
 /// The time after which a statement is cancelled and the pool's connections are replaced. A delivery stops waiting much
 /// sooner, but a server that is merely slow should not also have to accept new connections.
 const STATEMENT_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The time after which the kernel stops resending a statement, so that it cannot arrive long after its caller gave up.
-const TCP_USER_TIMEOUT: Duration = Duration::from_secs(2);
+/// Starts the transaction of a statement that cannot use the default isolation level. The commit is sent without waiting for
+/// the statement, so the timeout matters only if this process freezes between two packets.
+const BEGIN_SQL: &str =
+    "BEGIN ISOLATION LEVEL READ COMMITTED; SET LOCAL idle_in_transaction_session_timeout = '5s'";
 
 /// A statement's parameter, with its type.
 pub(crate) type Parameter<'a> = (Box<dyn ToSql + Send + Sync + 'a>, Type);
@@ -35,20 +39,29 @@ pub(crate) fn milliseconds(duration: Duration) -> i64 {
 pub(crate) struct Client {
     pub database: Database,
     skew: Option<Arc<ClockSkew>>,
+    /// Whether a statement has failed because the default isolation level is stricter than READ COMMITTED.
+    is_default_strict: Arc<AtomicBool>,
 }
 
 impl Client {
+    /// Creates a client for ingest.
     pub(crate) fn new(
-        mut settings: DatabaseSettings,
+        settings: DatabaseSettings,
         required_version: RequiredVersion,
         skew: Option<Arc<ClockSkew>>,
     ) -> Arc<Self> {
-        for host in &mut settings.hosts {
-            host.tcp_user_timeout(TCP_USER_TIMEOUT);
-        }
         Arc::new(Self {
-            database: Database::with_required_version(settings, required_version),
+            database: Database::for_store(settings, required_version, Purpose::Ingest),
             skew,
+            is_default_strict: Arc::default(),
+        })
+    }
+
+    pub(crate) fn for_purpose(&self, purpose: Purpose) -> Arc<Self> {
+        Arc::new(Self {
+            database: self.database.for_purpose(purpose),
+            skew: self.skew.clone(),
+            is_default_strict: Arc::clone(&self.is_default_strict),
         })
     }
 
@@ -71,6 +84,31 @@ impl Client {
         task.await.unwrap_or_else(|_| Err(interrupted_error()))
     }
 
+    /// Runs a statement under READ COMMITTED. That needs no explicit transaction, unless the database has another default.
+    async fn query(
+        &self,
+        connection: &Connection,
+        sql: &str,
+        parameters: &[(&(dyn ToSql + Sync), Type)],
+    ) -> Result<Vec<Row>, tokio_postgres::Error> {
+        if !self.is_default_strict.load(Relaxed) {
+            match connection.query_typed(sql, parameters).await {
+                Err(error) if is_due_to_isolation(&error) => {
+                    self.is_default_strict.store(true, Relaxed)
+                }
+                result => return result,
+            }
+        }
+        // The three are sent in this order. If the first fails, so does the statement, or else it has committed by itself.
+        let (_, rows, commit) = Box::pin(join3(
+            connection.batch_execute(BEGIN_SQL),
+            connection.query_typed(sql, parameters),
+            connection.batch_execute("COMMIT"),
+        ))
+        .await;
+        rows.and_then(|rows| commit.map(|()| rows))
+    }
+
     /// Runs a complete statement. If its first column is `now`, the clock skew is measured.
     pub(crate) async fn run(
         &self,
@@ -83,7 +121,7 @@ impl Client {
             .map(|(value, kind)| (&**value as &(dyn ToSql + Sync), kind.clone()))
             .collect();
         let sent_at = SystemClock.wall_ms();
-        let result = timeout(STATEMENT_TIMEOUT, connection.query_typed(sql, &parameters))
+        let result = timeout(STATEMENT_TIMEOUT, self.query(&connection, sql, &parameters))
             .await
             .map_err(|_| {
                 StoreError::Ambiguous(format!(
@@ -124,6 +162,15 @@ pub(crate) fn error_reason(error: StoreError) -> String {
     let (StoreError::Refused(reason) | StoreError::Busy(reason) | StoreError::Ambiguous(reason)) =
         error;
     reason
+}
+
+/// Returns whether a statement has failed in a way that READ COMMITTED rules out. `queue_begin` rejects other levels.
+fn is_due_to_isolation(error: &tokio_postgres::Error) -> bool {
+    error.as_db_error().is_some_and(|error| {
+        *error.code() == SqlState::T_R_SERIALIZATION_FAILURE
+            || (*error.code() == SqlState::RAISE_EXCEPTION
+                && error.message().contains("READ COMMITTED"))
+    })
 }
 
 /// Returns whether the server has rolled the statement back. A fatal error or a lost connection (class 08, which a pooler

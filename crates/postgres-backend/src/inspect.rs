@@ -8,23 +8,24 @@ use tokio_postgres::Row;
 use crate::client::{Client, error_reason};
 
 /// Returns the settings that decide whether a commit can fail or be lost. Subscribers of logical replication are not standbys.
+/// Neon turns off the local safeguards, because its safekeepers store each commit.
 const SERVER_SETTINGS_SQL: &str = "
     SELECT floor(extract(epoch FROM statement_timestamp()) * 1000)::bigint AS now,
-        current_setting('fsync')::boolean AS fsync,
-        current_setting('full_page_writes')::boolean AS full_page_writes,
+        current_setting('fsync')::boolean OR is_neon AS fsync,
+        current_setting('full_page_writes')::boolean OR is_neon AS full_page_writes,
         current_setting('autovacuum')::boolean AS autovacuum,
         EXISTS (
             SELECT FROM pg_stat_activity WHERE (datname = current_database() OR datname IS NULL)
                 AND greatest(age(backend_xmin), age(backend_xid)) > 100000
             UNION ALL SELECT FROM pg_replication_slots WHERE age(xmin) > 100000
         ) AS is_vacuum_blocked,
-        current_setting('transaction_isolation') IN ('repeatable read', 'serializable') AS is_isolation_strict,
         (current_setting('synchronous_standby_names') = '' OR current_setting('synchronous_commit') = 'local')
             AND EXISTS (
                 SELECT FROM pg_stat_replication WHERE NOT EXISTS (
                     SELECT FROM pg_replication_slots WHERE active_pid = pid AND slot_type = 'logical'
                 )
-            ) AS is_asynchronous";
+            ) AS is_asynchronous
+    FROM coalesce(current_setting('neon.safekeepers', true) <> '', false) is_neon";
 
 const QUEUE_TABLES: [&str; 6] = [
     "queue_messages",
@@ -35,35 +36,23 @@ const QUEUE_TABLES: [&str; 6] = [
     "claims",
 ];
 
-const ISOLATION_HINT: &str =
-    "run `ALTER ROLE NAME SET default_transaction_isolation = 'read committed'`";
-
 pub(crate) async fn claim_findings(client: &Arc<Client>) -> Vec<Finding> {
-    let settings = match server_settings(client, &["claims"]).await {
+    let settings = match server_settings(client, &["claims"], &["commit_durably"]).await {
         Ok(settings) => settings,
         Err(unusable) => return vec![unusable],
     };
     let loss_description = "claims, and a further delivery of such an event is then queued again";
-    let mut findings = durability_findings(&settings, loss_description);
-    if settings.get("is_isolation_strict") {
-        let message = "the role's default isolation level is stricter than READ COMMITTED, so concurrent claims \
-            can fail, and their senders get 503";
-        findings.push(Finding::warning(message).hint(ISOLATION_HINT));
-    }
-    findings
+    durability_findings(&settings, loss_description)
 }
 
 pub(crate) async fn queue_findings(client: &Arc<Client>) -> Vec<Finding> {
-    let settings = match server_settings(client, &QUEUE_TABLES).await {
-        Ok(settings) => settings,
-        Err(unusable) => return vec![unusable],
-    };
+    let settings =
+        match server_settings(client, &QUEUE_TABLES, &["commit_durably", "queue_%"]).await {
+            Ok(settings) => settings,
+            Err(unusable) => return vec![unusable],
+        };
     let mut findings =
         durability_findings(&settings, "events whose senders have had a 2xx response");
-    if settings.get("is_isolation_strict") {
-        let message = "the role's default isolation level is stricter than READ COMMITTED, which the queue needs";
-        findings.push(Finding::error(message).hint(ISOLATION_HINT));
-    }
     if !settings.get::<_, bool>("autovacuum") {
         let message = "PostgreSQL has `autovacuum = off`, so the queue's tables keep growing, and become slower";
         findings.push(Finding::warning(message).hint("set `autovacuum = on`"));
@@ -78,8 +67,12 @@ pub(crate) async fn queue_findings(client: &Arc<Client>) -> Vec<Finding> {
     findings
 }
 
-async fn server_settings(client: &Arc<Client>, tables: &[&str]) -> Result<Row, Finding> {
-    let check_result = client.database.check(tables).await;
+async fn server_settings(
+    client: &Arc<Client>,
+    tables: &[&str],
+    functions: &[&str],
+) -> Result<Row, Finding> {
+    let check_result = client.database.check(tables, functions).await;
     check_result.map_err(|failure| unusable_finding(&failure.to_string()))?;
     let rows = client.execute(SERVER_SETTINGS_SQL, Vec::new()).await;
     let row = rows

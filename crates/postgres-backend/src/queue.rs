@@ -14,7 +14,7 @@ use hookgate_backend::inspect::{Inspect, Inspection, QueueFacts, Retention};
 use hookgate_backend::queue::consume::QueuePolicy;
 use hookgate_backend::queue::{EventQueue, QueueDepth, QueueError, SendResult, TenantId};
 use hookgate_backend::store::StoreError;
-use hookgate_postgres::{DatabaseSettings, Migrated, RequiredVersion};
+use hookgate_postgres::{DatabaseSettings, Migrated, Purpose, RequiredVersion};
 use hookgate_process::clock::Deadline;
 use hookgate_process::clock::skew::ClockSkew;
 use tokio_postgres::Row;
@@ -72,6 +72,8 @@ impl Call for SendCall {
 /// A FIFO queue and its dead-letter queue in a PostgreSQL database.
 pub struct PostgresQueue {
     pub(crate) client: Arc<Client>,
+    /// The client of the brokers.
+    delivery: Arc<Client>,
     policy: QueuePolicy,
     sends: BatchedStatement<SendCall>,
     positions: Positions,
@@ -94,6 +96,7 @@ impl PostgresQueue {
             format!("SELECT unnest({{schema}}.queue_send($1, $2, $3, $4, $5, {window}, NULL))");
         Self {
             sends: BatchedStatement::start(&client, &send, MAX_WRITERS),
+            delivery: client.for_purpose(Purpose::Delivery),
             client,
             policy,
             positions: Positions::default(),
@@ -121,7 +124,7 @@ impl PostgresQueue {
 
     fn maintenance(&self) -> &Maintenance {
         self.maintenance
-            .get_or_init(|| Maintenance::start(&self.client))
+            .get_or_init(|| Maintenance::start(&self.client.for_purpose(Purpose::Other)))
     }
 
     /// Returns the name under which a parking store records this queue. It contains the random id that `migrate` chose.

@@ -16,7 +16,7 @@ use hookgate_backend::store::{
     Claim, ClaimRequest, ClaimResult, ClaimStore, ClaimToken, Release, ReopenRequest, Replication,
     Settlement, StoreError, rules,
 };
-use hookgate_postgres::{DatabaseSettings, Migrated, RequiredVersion};
+use hookgate_postgres::{DatabaseSettings, Migrated, Purpose, RequiredVersion};
 use hookgate_process::clock::skew::ClockSkew;
 use serde_json::json;
 use tokio_postgres::Row;
@@ -81,7 +81,6 @@ impl PostgresStore {
             let statement = [statements::PREFIX, statement].concat();
             BatchedStatement::start(&client, &statement, max_running)
         };
-        // With the default of 10 connections, two remain for all other statements.
         Self {
             claims: start(statements::CLAIM, 4),
             settlements: start(statements::SETTLE, 2),
@@ -92,7 +91,8 @@ impl PostgresStore {
     }
 
     pub(crate) fn start_expiry(&self) {
-        self.expiry.get_or_init(|| expiry::start(&self.client));
+        self.expiry
+            .get_or_init(|| expiry::start(&self.client.for_purpose(Purpose::Other)));
     }
 
     /// Creates or upgrades the schema, as `hookgate migrate` does.

@@ -106,6 +106,14 @@ impl Parameters {
         self.0.entry(name.into()).or_insert_with(|| value.to_vec());
     }
 
+    /// Returns a parameter's value unless that is empty.
+    pub fn get(&self, name: &str) -> Option<&[u8]> {
+        self.0
+            .get(name)
+            .map(Vec::as_slice)
+            .filter(|value| !value.is_empty())
+    }
+
     /// Removes a parameter, and returns its value unless that is empty.
     pub fn take_bytes(&mut self, name: &str) -> Option<Vec<u8>> {
         self.0.remove(name).filter(|value| !value.is_empty())

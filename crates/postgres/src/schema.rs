@@ -11,11 +11,13 @@ use hookgate_sql::postgres::UNFINISHED_TABLES;
 use tokio_postgres::Client;
 use tokio_postgres::error::SqlState;
 use tokio_postgres::types::Type;
+use tokio_util::task::AbortOnDropHandle;
 
-use crate::{Connector, DatabaseSettings, schema_name};
+use crate::connector::{Connector, serve};
+use crate::{DatabaseSettings, schema_name};
 
 /// The SQL of each migration, and the oldest schema version whose workers can still use the migrated schema.
-pub(crate) const MIGRATIONS: [(&str, i32); 7] = [
+pub(crate) const MIGRATIONS: [(&str, i32); 8] = [
     (include_str!("migrations/1.sql"), 1),
     (include_str!("migrations/2.sql"), 1),
     (include_str!("migrations/3.sql"), 1),
@@ -23,10 +25,11 @@ pub(crate) const MIGRATIONS: [(&str, i32); 7] = [
     (include_str!("migrations/5.sql"), 1),
     (include_str!("migrations/6.sql"), 1),
     (include_str!("migrations/7.sql"), 1),
+    (include_str!("migrations/8.sql"), 1),
 ];
 
 /// The latest schema version that this worker knows.
-const LATEST_VERSION: i32 = 7;
+const LATEST_VERSION: i32 = 8;
 
 /// The minimum schema version that a feature needs. After a worker upgrade, existing features keep working without a
 /// migration.
@@ -40,6 +43,8 @@ pub enum RequiredVersion {
     Claims = 5,
     /// The version for the queue.
     Queue = 6,
+    /// The version for the payload store.
+    Payloads = 8,
 }
 
 /// The first key of the advisory lock that serializes migrations. The value is `hook` in ASCII.
@@ -87,10 +92,9 @@ impl DatabaseSettings {
     pub async fn migrate(&self) -> Result<Migrated, Failure> {
         let schema =
             &schema_name(&self.schema).map_err(|message| Failure::Permanent(message.into()))?;
-        let mut pooled_client = Connector::new(self.clone(), RequiredVersion::Inbox)
-            .connect()
-            .await?;
-        let transaction = pooled_client.client.transaction().await?;
+        let (mut client, socket) = Connector::new(self.clone(), None).connect().await?;
+        let _task = AbortOnDropHandle::new(tokio::spawn(serve(socket)));
+        let transaction = client.transaction().await?;
         let lock = format!(
             "SET TRANSACTION ISOLATION LEVEL READ COMMITTED; SELECT pg_advisory_xact_lock({MIGRATION_LOCK_KEY}, 0)"
         );
@@ -116,7 +120,7 @@ impl DatabaseSettings {
                     .await?;
             }
         }
-        let from_version = version(transaction.client(), schema).await?;
+        let from_version = version(transaction.client(), schema).await??;
         for (version, (statements, works_from)) in (1..).zip(MIGRATIONS) {
             if version > from_version {
                 let record_version_sql = format!(
@@ -143,89 +147,105 @@ impl DatabaseSettings {
     }
 }
 
-/// Returns the schema's version, or 0 if the tables do not exist. Fails if the schema requires a newer worker.
-async fn version(client: &Client, schema: &str) -> Result<i32, Failure> {
+/// The outer error is that of a statement, and the inner one says why the schema cannot be used.
+type SchemaResult = Result<Result<i32, Failure>, tokio_postgres::Error>;
+
+/// Returns the schema's version, or 0 if the tables do not exist, unless the schema requires a newer worker.
+async fn version(client: &Client, schema: &str) -> SchemaResult {
     let row = match client
         .query_typed_one(&with_schema_name(VERSIONS_SQL, schema), &[])
         .await
     {
-        Err(error) if error.code() == Some(&SqlState::UNDEFINED_TABLE) => return Ok(0),
+        Err(error) if error.code() == Some(&SqlState::UNDEFINED_TABLE) => return Ok(Ok(0)),
         row => row?,
     };
     let version: i32 = row.try_get(0)?;
     let min_worker_version: i32 = row.try_get(1)?;
     if min_worker_version > LATEST_VERSION {
-        return Err(Failure::unavailable(format!(
+        return Ok(Err(Failure::unavailable(format!(
             "the schema `{schema}` is at version {version}, which needs a worker that supports version {min_worker_version} \
              or later; this worker supports version {LATEST_VERSION}\n\
              hint: run the release that migrated the schema"
-        )));
+        ))));
     }
-    Ok(version)
+    Ok(Ok(version))
 }
 
-/// Fails unless this worker can use the schema without a migration.
-pub(crate) async fn expect(
+/// Returns the schema's version, if this worker can use the schema without a migration.
+pub(crate) async fn usable_version(
     client: &Client,
     schema: &str,
     needs: RequiredVersion,
-) -> Result<(), Failure> {
+) -> SchemaResult {
     let component_name = match needs {
         RequiredVersion::Inbox | RequiredVersion::Outbox => "this worker",
         RequiredVersion::Claims => "the claim store",
         RequiredVersion::Queue => "the queue",
+        RequiredVersion::Payloads => "the payload store",
     };
     let required_version = needs as i32;
-    match version(client, schema).await? {
-        version if version < required_version => Err(Failure::unavailable(format!(
+    Ok(match version(client, schema).await? {
+        Ok(version) if version < required_version => Err(Failure::unavailable(format!(
             "the schema `{schema}` is at version {version}, and {component_name} needs {required_version}\n\
              hint: run `{} migrate`",
             hookgate_delivery::program::name()
         ))),
-        _ => require_restore_finished(client, schema).await,
-    }
+        Ok(_) if is_being_restored(client, schema).await? => Err(Failure::unavailable(format!(
+            "the schema `{schema}` has not been restored completely\nhint: wait for `pg_restore`, or repeat it"
+        ))),
+        version => version,
+    })
 }
 
-/// Fails during a restore, when a key's waiting events may still be missing, and a write could make the restore fail.
-async fn require_restore_finished(client: &Client, schema: &str) -> Result<(), Failure> {
+/// During a restore, a key's waiting events may still be missing, and a write could make the restore fail.
+async fn is_being_restored(client: &Client, schema: &str) -> Result<bool, tokio_postgres::Error> {
     let tables = "parked_(keys|events)|parking_(progress|audit)|backlog_(keys|events|totals|settings)\
-        |claims|queue_(messages|keys|counts|sent)";
-    let unfinished_tables = client
-        .query_typed(
-            UNFINISHED_TABLES,
-            &[(&schema, Type::TEXT), (&tables, Type::TEXT)],
-        )
-        .await?;
-    if unfinished_tables.is_empty() {
-        return Ok(());
-    }
-    Err(Failure::unavailable(format!(
-        "the schema `{schema}` has not been restored completely\nhint: wait for `pg_restore`, or repeat it"
-    )))
+        |claims|queue_(messages|keys|counts|sent)|payload_(objects|parts)";
+    let parameters = [(&schema as _, Type::TEXT), (&tables as _, Type::TEXT)];
+    Ok(!client
+        .query_typed(UNFINISHED_TABLES, &parameters)
+        .await?
+        .is_empty())
 }
 
-/// Fails unless the role can read and modify the given tables.
-pub(crate) async fn require_privileges(
+/// Returns an error that names the privileges which the role lacks, if there are any.
+pub(crate) async fn missing_privileges(
     client: &Client,
     schema: &str,
     tables: &[&str],
-) -> Result<(), Failure> {
-    let missing_rights_query = "
-        SELECT quote_ident(current_user), string_agg(privilege || ' on ' || name, ', ')
-        FROM unnest($2) name, unnest(ARRAY['SELECT', 'INSERT', 'UPDATE', 'DELETE']) privilege
-        WHERE NOT has_table_privilege(format('%I.%I', $1, name), privilege)";
-    let row = client
-        .query_typed_one(
-            missing_rights_query,
-            &[(&schema, Type::TEXT), (&tables, Type::TEXT_ARRAY)],
-        )
-        .await?;
+    functions: &[&str],
+) -> Result<Option<Failure>, tokio_postgres::Error> {
+    let sql = "
+        SELECT quote_ident(current_user), (
+            SELECT string_agg(privilege || ' on ' || name, ', ')
+            FROM unnest($2) name, unnest(ARRAY['SELECT', 'INSERT', 'UPDATE', 'DELETE']) privilege
+            WHERE NOT has_table_privilege(format('%I.%I', $1, name), privilege)
+        ), (
+            SELECT 'EXECUTE on ' || string_agg(proname, ', ' ORDER BY proname)
+            FROM pg_proc JOIN pg_namespace ON pg_namespace.oid = pronamespace
+            WHERE nspname = $1 AND proname LIKE ANY ($3) AND NOT has_function_privilege(pg_proc.oid, 'EXECUTE')
+        )";
+    let parameters = [
+        (&schema as _, Type::TEXT),
+        (&tables as _, Type::TEXT_ARRAY),
+        (&functions as _, Type::TEXT_ARRAY),
+    ];
+    let row = client.query_typed_one(sql, &parameters).await?;
     let role: &str = row.try_get(0)?;
-    let missing_rights: Option<&str> = row.try_get(1)?;
-    missing_rights.map_or(Ok(()), |missing_rights| {
-        Err(Failure::unavailable(format!(
-            "the role {role} lacks {missing_rights}\n\
-             hint: GRANT SELECT, INSERT, UPDATE, DELETE ON ALL TABLES IN SCHEMA {schema} TO {role}"
-        )))
-    })
+    let (mut missing, mut grants) = (Vec::new(), Vec::new());
+    for (column, grant) in [
+        (1, "SELECT, INSERT, UPDATE, DELETE ON ALL TABLES"),
+        (2, "EXECUTE ON ALL FUNCTIONS"),
+    ] {
+        if let Some(privileges) = row.try_get::<_, Option<&str>>(column)? {
+            missing.push(privileges);
+            grants.push(format!("GRANT {grant} IN SCHEMA {schema} TO {role}"));
+        }
+    }
+    let message = format!(
+        "the role {role} lacks {}\nhint: {}",
+        missing.join(", "),
+        grants.join("; ")
+    );
+    Ok((!missing.is_empty()).then(|| Failure::unavailable(message)))
 }

@@ -1,6 +1,7 @@
-//! Runs statements for the parking store, the outbox and merges on one connection, each with a timeout. Dropping a
+//! Runs statements for the parking store, the payload store, the outbox and merges on one connection, each with a timeout. Dropping a
 //! session rolls back its transaction.
 
+use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
 use std::time::Duration;
 
 use hookgate_delivery::outcome::Failure;
@@ -15,6 +16,18 @@ const BEGIN_SQL: &str = "
     BEGIN ISOLATION LEVEL READ COMMITTED;
     SET LOCAL idle_in_transaction_session_timeout = '10s';
     SELECT {schema}.commit_durably()";
+
+/// Locking a row writes to the log, so this commit waits until the standbys have every earlier one.
+const CONFIRM_SQL: &str = "SELECT FROM {schema}.schema_versions LIMIT 1 FOR KEY SHARE; COMMIT";
+
+/// Counts the commits whose results are unknown. Such a commit can be visible although no standby has it, so a caller that
+/// tries again must not conclude from its rows that the work is done.
+#[derive(Default)]
+pub(crate) struct UnknownCommits {
+    total: AtomicU64,
+    /// The number that a later commit has followed.
+    confirmed: AtomicU64,
+}
 
 /// A statement parameter that knows its PostgreSQL type. Unprepared statements need the type of each parameter.
 pub trait Parameter: ToSql + Sync {
@@ -32,7 +45,7 @@ macro_rules! parameters {
     };
 }
 
-parameters!(&str => TEXT, String => TEXT, &[String] => TEXT_ARRAY, Vec<&str> => TEXT_ARRAY, Vec<Option<String>> => TEXT_ARRAY, Vec<&[u8]> => BYTEA_ARRAY,
+parameters!(&str => TEXT, String => TEXT, &[String] => TEXT_ARRAY, Vec<&str> => TEXT_ARRAY, Vec<Option<String>> => TEXT_ARRAY, Vec<&[u8]> => BYTEA_ARRAY, &[u8] => BYTEA,
     Vec<Option<i64>> => INT8_ARRAY, i64 => INT8, f64 => FLOAT8, Option<f64> => FLOAT8, bool => BOOL);
 
 /// A connection from the pool, with an optional transaction.
@@ -45,6 +58,17 @@ impl<'a> Session<'a> {
     /// Acquires a connection for reading, without starting a transaction.
     pub async fn open(database: &'a Database) -> Result<Self, Failure> {
         let connection = database.connection().await?;
+        let commits = &database.unknown_commits;
+        let total = commits.total.load(SeqCst);
+        if commits.confirmed.load(SeqCst) < total {
+            let confirm = database.sql(&format!("{BEGIN_SQL}; {CONFIRM_SQL}"));
+            with_timeout(
+                STATEMENT_TIMEOUT,
+                Box::pin(connection.batch_execute(&confirm)),
+            )
+            .await?;
+            commits.confirmed.fetch_max(total, SeqCst);
+        }
         Ok(Self {
             database,
             connection,
@@ -102,7 +126,11 @@ impl<'a> Session<'a> {
 
     /// Commits the transaction, puts the connection back in the pool, and returns `result`.
     pub async fn commit<T>(self, result: T) -> Result<T, Failure> {
-        with_timeout(STATEMENT_TIMEOUT, self.connection.batch_execute("COMMIT")).await?;
+        let commit = with_timeout(STATEMENT_TIMEOUT, self.connection.batch_execute("COMMIT")).await;
+        if commit.is_err() {
+            self.database.unknown_commits.total.fetch_add(1, SeqCst);
+        }
+        commit?;
         self.close(result)
     }
 }

@@ -32,10 +32,9 @@ const MAX_NAME_LENGTH: usize = 63;
 pub struct DatabaseSettings {
     /// The schema that contains Hookgate's tables. Defaults to `hookgate`.
     pub schema: String,
-    /// The maximum size of the connection pool. Each destination and the parking store have separate pools. Defaults to
-    /// 10.
+    /// The maximum size of a connection pool. The stores share one, and each destination has its own. Defaults to 7.
     pub max_connections: usize,
-    /// The timeout for connecting to one host. Defaults to 5 seconds.
+    /// The timeout for connecting to one address. Defaults to 5 seconds.
     pub connect_timeout: Duration,
     /// The age at which rows of `processed_events` are deleted. It must be longer than the total of `horizon`. Defaults
     /// to 90 days.
@@ -45,7 +44,10 @@ pub struct DatabaseSettings {
     /// One configuration for each host, in the URL's order.
     #[doc(hidden)]
     pub hosts: Vec<Config>,
-    tls: TlsSettings,
+    /// The name in `[databases.NAME]`, by which the stores share a pool.
+    #[doc(hidden)]
+    pub name: Option<String>,
+    pub(crate) tls: TlsSettings,
     has_password: bool,
     /// Whether the URL or its service has a password.
     overrides_variable: bool,
@@ -55,9 +57,9 @@ impl DatabaseSettings {
     /// The default of [`Self::schema`].
     #[doc(hidden)]
     pub const SCHEMA: &str = "hookgate";
-    /// The default of [`Self::max_connections`].
+    /// The default of [`Self::max_connections`]. Two processes and a command fit into the 15 of a small managed database.
     #[doc(hidden)]
-    pub const MAX_CONNECTIONS: usize = 10;
+    pub const MAX_CONNECTIONS: usize = 7;
     /// The default of [`Self::processed_ttl`].
     #[doc(hidden)]
     pub const PROCESSED_TTL: Duration = Duration::from_hours(90 * 24);
@@ -83,7 +85,7 @@ impl DatabaseSettings {
         Self::parse(url, directory, &ProcessEnvironment)
     }
 
-    /// Like [`Self::from_url_relative_to`], with the environment in which service files and the default user are found.
+    /// Like [`Self::from_url_relative_to`], with the environment in which service files, TLS settings and the default user are found.
     pub(crate) fn parse(
         url: &str,
         directory: &Path,
@@ -98,7 +100,7 @@ impl DatabaseSettings {
         let passfile = parameters.take("passfile").filter(|_| password.is_none());
         let passfile = passfile.map(|file| PasswordFile::read(&directory.join(file)));
         let passfile = passfile.transpose()?;
-        let tls = TlsSettings::take(&mut parameters, directory)?;
+        let tls = TlsSettings::take(&mut parameters, directory, environment)?;
         let hosts = parameters.take_servers()?.into_iter().map(|server| {
             let mut config = host_config(&parameters.driver_url(&server)?)?;
             if let Some(password) = &password {
@@ -128,6 +130,7 @@ impl DatabaseSettings {
             processed_ttl: Self::PROCESSED_TTL,
             horizon: Horizon::default(),
             hosts,
+            name: None,
             tls,
             has_password,
             overrides_variable,
@@ -164,6 +167,24 @@ impl DatabaseSettings {
     #[doc(hidden)]
     pub fn is_unverified(&self) -> bool {
         self.tls.is_unverified() && !self.hosts.iter().all(is_local)
+    }
+
+    /// Returns whether a running store can take over the `other` settings, which it does for a URL and a password.
+    #[doc(hidden)]
+    pub fn can_change_to(&self, other: &Self) -> bool {
+        (&self.name, &self.schema, self.max_connections)
+            == (&other.name, &other.schema, other.max_connections)
+    }
+
+    pub(crate) fn connects_like(&self, other: &Self) -> bool {
+        self.hosts == other.hosts && self.tls == other.tls
+    }
+
+    pub(crate) fn differs_only_in_password(&self, other: &Self) -> bool {
+        let [mut one, mut other] = [self.clone(), other.clone()];
+        one.set_password(b"");
+        other.set_password(b"");
+        one.connects_like(&other)
     }
 
     pub(crate) fn tls(&self) -> ClientConfig {

@@ -1,7 +1,10 @@
 //! Tests URL parsing, connections, migrations and pruning against real PostgreSQL servers.
 
+mod pool;
+
 use hookgate_backends::postgres::Postgres;
 use hookgate_delivery::processed::{Horizon, ProcessedTable as _};
+use tokio_postgres::Config;
 use tokio_postgres::config::SslMode;
 
 use super::testing::{create_schema, migrated, migrated_at};
@@ -52,6 +55,60 @@ fn remote_hosts_require_tls_unless_the_url_disables_it() {
             "{url}"
         );
     }
+}
+
+#[test]
+fn the_environment_has_the_defaults_of_the_tls_parameters() {
+    struct Variables<'a>(&'a str, &'a std::path::Path);
+    impl hookgate_config::secret::Environment for Variables<'_> {
+        fn variable(&self, name: &str) -> Option<Vec<u8>> {
+            match name {
+                "PGSSLMODE" => Some(self.0.into()),
+                "PGSSLROOTCERT" => Some(self.1.to_str()?.into()),
+                _ => None,
+            }
+        }
+
+        fn file(&self, path: &std::path::Path) -> std::io::Result<Vec<u8>> {
+            std::fs::read(path)
+        }
+    }
+    let roots = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(
+        &roots,
+        rcgen::generate_simple_self_signed([]).unwrap().cert.pem(),
+    )
+    .unwrap();
+    let parse = |url: &str, mode, roots| {
+        DatabaseSettings::parse(url, "/elsewhere".as_ref(), &Variables(mode, roots))
+    };
+    let root_parameter = format!("sslrootcert={}", roots.path().display());
+    for (parameters, mode, expected) in [
+        (
+            "",
+            "verify-ca",
+            format!("sslmode=verify-ca&{root_parameter}"),
+        ),
+        (
+            "sslmode=require",
+            "disable",
+            format!("sslmode=require&{root_parameter}"),
+        ),
+        ("sslrootcert=system", "", "sslrootcert=system".into()),
+        ("", "disable", "sslmode=disable".into()),
+    ] {
+        let mut settings =
+            parse(&format!("postgres://db/a?{parameters}"), mode, roots.path()).unwrap();
+        let expected = DatabaseSettings::from_url(&format!("postgres://db/a?{expected}")).unwrap();
+        settings.tls.url_has_files = expected.tls.url_has_files;
+        assert_eq!(settings, expected, "{parameters} {mode}");
+    }
+    let local = parse("postgres://localhost/a", "", roots.path()).unwrap();
+    assert_eq!(local.hosts[0].get_ssl_mode(), SslMode::Prefer);
+    let missing = parse("postgres://db/a", "", "missing.pem".as_ref())
+        .unwrap_err()
+        .to_string();
+    assert!(missing.contains("postgres/missing.pem"), "{missing}");
 }
 
 #[test]
@@ -199,7 +256,7 @@ async fn an_unresponsive_host_fails_over_to_the_next() {
     let silent_address = silent_listener.local_addr().unwrap();
     let url = sql.url.replace('@', &format!("@{silent_address},")) + "?connect_timeout=2";
     let database = Database::new(DatabaseSettings::from_url(&url).unwrap());
-    database.check(&["processed_events"]).await.unwrap();
+    database.check(&["processed_events"], &[]).await.unwrap();
     let message =
         connection_error(&format!("postgres://{silent_address}/a?connect_timeout=1")).await;
     assert_eq!(
@@ -223,7 +280,8 @@ fn a_released_migration_never_changes() {
             "0405451b0e86b7a7",
             "4fee8e0ce0aab90b",
             "68f7d5c7b73101d9",
-            "8c014a95fa91fb97"
+            "8c014a95fa91fb97",
+            "8f6011d3b4241ed5"
         ],
         "add a migration instead"
     );
@@ -236,18 +294,22 @@ async fn the_first_schema_version_still_works_and_is_migrated_with_its_rows() {
     sql.query("SELECT hookgate.is_first('e1', 'a')").await;
     let settings = DatabaseSettings::from_url(&sql.url).unwrap();
     Database::new(settings.clone())
-        .check(&["webhook_events"])
+        .check(&["webhook_events"], &[])
         .await
         .unwrap();
     let outbox_database =
         Database::with_required_version(settings.clone(), RequiredVersion::Outbox);
-    let message = outbox_database.check(&[]).await.unwrap_err().to_string();
+    let message = outbox_database
+        .check(&[], &[])
+        .await
+        .unwrap_err()
+        .to_string();
     assert!(
         message.contains("is at version 1, and this worker needs 2"),
         "{message}"
     );
-    assert_eq!(settings.migrate().await, Ok(Migrated { from: 1, to: 7 }));
-    outbox_database.check(&["outbox"]).await.unwrap();
+    assert_eq!(settings.migrate().await, Ok(Migrated { from: 1, to: 8 }));
+    outbox_database.check(&["outbox"], &[]).await.unwrap();
     let query =
         "SELECT hookgate.is_first('e1', 'a'), max(works_from) FROM hookgate.schema_versions";
     assert_eq!(sql.query(query).await, "f|1");
@@ -266,9 +328,9 @@ async fn only_one_of_several_concurrent_migrations_is_applied() {
         .map(|done| (done.from, done.to))
         .collect();
     version_steps.sort_unstable();
-    assert_eq!(version_steps, [(0, 7), (7, 7), (7, 7), (7, 7)]);
+    assert_eq!(version_steps, [(0, 8), (8, 8), (8, 8), (8, 8)]);
     Database::new(settings)
-        .check(&["webhook_events"])
+        .check(&["webhook_events"], &[])
         .await
         .unwrap();
 }
@@ -299,15 +361,18 @@ async fn a_failed_migration_rolls_back() {
 #[tokio::test]
 async fn a_newer_schema_is_used_unless_it_is_incompatible_with_this_worker() {
     let (sql, settings) = migrated().await;
-    sql.query("INSERT INTO hookgate.schema_versions VALUES (8, 7)")
-        .await;
-    assert_eq!(settings.migrate().await, Ok(Migrated { from: 8, to: 8 }));
-    Database::new(settings.clone()).check(&[]).await.unwrap();
     sql.query("INSERT INTO hookgate.schema_versions VALUES (9, 8)")
+        .await;
+    assert_eq!(settings.migrate().await, Ok(Migrated { from: 9, to: 9 }));
+    Database::new(settings.clone())
+        .check(&[], &[])
+        .await
+        .unwrap();
+    sql.query("INSERT INTO hookgate.schema_versions VALUES (10, 9)")
         .await;
     let message = connection_error(&sql.url).await;
     assert!(
-        message.contains("is at version 9, which needs a worker that supports version 8"),
+        message.contains("is at version 10, which needs a worker that supports version 9"),
         "{message}"
     );
     assert_eq!(settings.migrate().await.unwrap_err().to_string(), message);

@@ -1,13 +1,15 @@
 //! The TLS parameters of a connection URL. Each `sslmode` verifies what it verifies in `psql` (see "SSL Support" in the
 //! PostgreSQL manual). Without `sslmode`, the certificate and the host name are verified.
 
+use std::ffi::OsStr;
 use std::fmt;
+use std::os::unix::ffi::OsStrExt as _;
 use std::panic::{RefUnwindSafe, UnwindSafe};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use hookgate_config::problem::io_reason;
-use hookgate_config::secret::{Environment as _, ProcessEnvironment};
+use hookgate_config::secret::{Environment, ProcessEnvironment};
 use hookgate_net::tls::verifier::{
     CertificateVerifier, NameCheck, RevocationLists, version1_public_key,
 };
@@ -35,6 +37,15 @@ enum Mode {
 /// The values of `ssl_min_protocol_version` and `ssl_max_protocol_version`, each with its minor version number.
 const TLS_VERSIONS: [(&str, u8); 4] =
     [("TLSv1", 0), ("TLSv1.1", 1), ("TLSv1.2", 2), ("TLSv1.3", 3)];
+
+/// The parameters that name files, each with the variable that sets its default.
+const FILE_VARIABLES: [(&str, &str); 5] = [
+    ("sslrootcert", "PGSSLROOTCERT"),
+    ("sslcert", "PGSSLCERT"),
+    ("sslkey", "PGSSLKEY"),
+    ("sslcrl", "PGSSLCRL"),
+    ("sslcrldir", "PGSSLCRLDIR"),
+];
 
 /// A client certificate with its key. Equality and `Debug` do not use the key.
 #[derive(Clone)]
@@ -71,11 +82,22 @@ pub(crate) struct TlsSettings {
     lists: RevocationLists,
     /// The minor number of the only TLS version that the URL allows. If `None`, both 1.2 and 1.3 are allowed.
     only_version: Option<u8>,
+    /// Whether the URL itself names a file. The environment's files may be meant for another database.
+    pub url_has_files: bool,
 }
 
 impl TlsSettings {
-    /// Removes the TLS parameters from `parameters` and reads the files that they name, relative to `directory`.
-    pub fn take(parameters: &mut Parameters, directory: &Path) -> Result<Self, UrlError> {
+    /// Removes the TLS parameters from `parameters` and reads the files that they name, relative to `directory`. The
+    /// `environment` has the defaults.
+    pub fn take(
+        parameters: &mut Parameters,
+        directory: &Path,
+        environment: &dyn Environment,
+    ) -> Result<Self, UrlError> {
+        let url_has_files = FILE_VARIABLES
+            .iter()
+            .any(|(name, _)| parameters.get(name).is_some_and(|file| file != b"system"));
+        add_variables(parameters, environment);
         let only_version = take_pinned_version(parameters)?;
         let lists = revocation_lists(parameters, directory).map_err(UrlError::Invalid)?;
         let mut take_parameter = |name: &str| parameters.take(name);
@@ -107,6 +129,7 @@ impl TlsSettings {
             certificate: certificate.transpose()?,
             lists,
             only_version,
+            url_has_files,
         })
     }
 
@@ -116,6 +139,7 @@ impl TlsSettings {
             !self.roots.is_empty() || self.certificate.is_some() || !self.lists.is_empty();
         match self.mode {
             None if is_local && !has_files => SslMode::Disable,
+            None if is_local && !self.url_has_files => SslMode::Prefer,
             Some(Mode::Disable) => SslMode::Disable,
             Some(Mode::Prefer) => SslMode::Prefer,
             None | Some(Mode::Require | Mode::VerifyCa | Mode::VerifyFull) => SslMode::Require,
@@ -174,6 +198,29 @@ impl TlsSettings {
             .alpn_protocols
             .extend(is_direct.then(|| b"postgresql".to_vec()));
         config
+    }
+}
+
+/// Adds the environment's defaults. Its paths are relative to the working directory, and are unused without TLS.
+fn add_variables(parameters: &mut Parameters, environment: &dyn Environment) {
+    let variable = |name| environment.variable(name).filter(|value| !value.is_empty());
+    if let Some(mode) = variable("PGSSLMODE") {
+        parameters.add("sslmode", mode.trim_ascii());
+    }
+    if parameters.get("sslmode") == Some(b"disable") {
+        return;
+    }
+    for (parameter, name) in FILE_VARIABLES {
+        match variable(name) {
+            Some(keyword) if keyword == b"system" => parameters.add(parameter, &keyword),
+            Some(file) => {
+                let path = std::env::current_dir()
+                    .unwrap_or_default()
+                    .join(OsStr::from_bytes(&file));
+                parameters.add(parameter, path.as_os_str().as_bytes());
+            }
+            None => {}
+        }
     }
 }
 

@@ -24,10 +24,10 @@ const STALE_AFTER: Duration = Duration::from_secs(30);
 #[derive(Debug, Clone, Copy)]
 pub(super) struct UnusableStore;
 
-/// Returns the parking store of a gateway whose workers are other processes. Its secrets are read only here, so that a
+/// Returns the parking store of a gateway whose workers are other processes. Its secrets are kept only if they work, so a
 /// gateway without access to them works, except for `max_backlog`, `max_stored` and the API's operations on that store.
 pub(super) fn remote_store(
-    loaded: &LoadedConfig,
+    loaded: &mut LoadedConfig,
     fetched: &mut AwsEnvironment,
 ) -> Result<Option<ParkingSettings>, UnusableStore> {
     let settings = &loaded.settings;
@@ -42,7 +42,9 @@ pub(super) fn remote_store(
         }
         UnusableStore
     };
-    sections.parking(fetched).map(Some).map_err(log)
+    let parking = sections.parking(fetched).map_err(log)?;
+    loaded.settings.worker.parking_secrets = sections.parking_references();
+    Ok(Some(parking))
 }
 
 /// Applies `max_backlog`, with the counts of the worker in this process or else those of `remote`. Never returns.

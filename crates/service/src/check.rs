@@ -211,7 +211,7 @@ fn check_online(
     )));
     found.add_all(damage::problems(&loaded.settings));
     found.add_all(stores::problems(&loaded.settings, fetched));
-    found.add_all(payloads::inspect(&loaded.settings, retention));
+    found.add_all(payloads::inspect(&loaded.settings, fetched, retention));
     problems.extend(loaded.with_line_numbers(found));
     if let Some(worker) = parts.worker.as_ref().filter(|_| knows_backends) {
         problems.extend_new(inspect_worker_backends(loaded, worker));

@@ -301,6 +301,7 @@ fn open_worker(
 fn build_gateway(
     mut gateway: GatewayBuilder<Backends>,
     loaded: &LoadedConfig,
+    fetched: &AwsEnvironment,
 ) -> Gateway<Backends> {
     let settings = &loaded.settings;
     for problem in stores::prepare_directories(settings) {
@@ -308,8 +309,7 @@ fn build_gateway(
     }
     // In the worker role the gateway's queue is in memory, and must not receive the spill.
     let payloads = settings
-        .payloads
-        .clone()
+        .payload_location(fetched)
         .filter(|_| settings.role != Role::Worker);
     gateway.payloads = payloads
         .map(|location| PayloadStore::new(location, gateway.telemetry.payloads.errors.clone()));
@@ -340,10 +340,10 @@ impl Service {
             running: None,
         };
         let mut aws = AwsEnvironment::with_config_text(file);
-        let (parts, refused) = assemble_initial_parts(file, &inputs, &mut aws)?;
+        let (mut parts, refused) = assemble_initial_parts(file, &inputs, &mut aws)?;
         expect_finished(&parts.loaded.settings)
             .map_err(|error| ServiceError::from_error(&error))?;
-        let parking_settings = backlog_limit::remote_store(&parts.loaded, &mut aws);
+        let parking_settings = backlog_limit::remote_store(&mut parts.loaded, &mut aws);
         aws.secrets.keep(parts.loaded.settings.secrets());
         let tenants = parts.tenants;
         telemetry.set_source_problems(tenants.unavailable_count(), tenants.forgeable_count());
@@ -362,7 +362,7 @@ impl Service {
         let pair = stores::guarded_pair(settings, &aws, parts.control.as_ref());
         let shared_parking = remote_parking.clone().unwrap_or_default();
         let worker = open_worker(parts.worker, &builder, pair, shared_parking, &runtime)?;
-        let gateway = Arc::new(build_gateway(builder, &parts.loaded));
+        let gateway = Arc::new(build_gateway(builder, &parts.loaded, &aws));
         gateway.tenants.store(Arc::new(tenants));
         let live_config = Arc::new(ArcSwap::from_pointee(ActiveConfig {
             loaded: parts.loaded,

@@ -173,6 +173,16 @@ impl Reloader {
                 return Err(short.to_string());
             }
         }
+        // The stores of the new configuration must find their pools. After an error, the caller applies the old databases again.
+        let databases = gateway_parts
+            .loaded
+            .settings
+            .worker
+            .sections
+            .apply_databases(fetched);
+        for (name, _) in databases.iter().filter(|(_, result)| *result == Ok(true)) {
+            tracing::info!(target: target::RELOAD, "the database `{name}` now uses a new URL or password");
+        }
         if let Some((api, control)) = self.api.as_ref().zip(gateway_parts.control.as_ref()) {
             api.validate(control)?;
         }

@@ -29,13 +29,13 @@ use hookgate_schema::{
     SameIdPolicy, SignedBody,
 };
 use hookgate_tls::acme::AcmeSettings;
-use hookgate_worker::hosted::WorkerSections;
+use hookgate_worker::hosted::{NamedDatabase, WorkerSections};
 
 use super::api::ApiSettings;
 use super::listen::ConsumerSettings;
 use super::problem::KeyPath;
 pub use super::queue::{DEFAULT_QUEUE_LISTEN, PostgresQueueSettings, QueueSettings};
-use super::secret::{SecretMap, SecretRef};
+use super::secret::{Environment, SecretMap, SecretRef};
 use super::senders::SenderSettings;
 pub use super::store::{RedisServers, StoreSettings};
 use super::tls::{CertificateSettings, TlsListener};
@@ -64,6 +64,8 @@ pub struct WorkerSettings {
     pub secrets: Vec<SecretRef>,
     /// References to the secrets of the history's database, which every role needs.
     pub history_secrets: Vec<SecretRef>,
+    /// References to the secrets of the parking store's database, if a gateway without a worker could read them at its start.
+    pub parking_secrets: Vec<SecretRef>,
     /// The admin listener's address in the worker role, if it differs from `admin.listen`.
     pub admin_listen: Option<SocketAddr>,
 }
@@ -233,12 +235,36 @@ impl Settings {
             .chain(self.access_keys())
             .chain(&self.worker.secrets)
             .chain(&self.worker.history_secrets)
+            .chain(&self.worker.parking_secrets)
+            .chain(self.backend_database_secrets())
             .chain(
                 self.certificates.iter().flat_map(|certificate| {
                     [&certificate.files.certificate, &certificate.files.key]
                 }),
             )
             .chain(self.api.iter().flat_map(ApiSettings::secrets))
+    }
+
+    /// Returns the payload store's location, with the secrets of its database if it has one.
+    pub fn payload_location(&self, environment: &impl Environment) -> Option<PayloadLocation> {
+        match self.payloads.as_ref()? {
+            PayloadLocation::Postgres { .. } => self.payloads_in_queue_database(environment),
+            location @ (PayloadLocation::Directory(_) | PayloadLocation::S3 { .. }) => {
+                Some(location.clone())
+            }
+        }
+    }
+
+    /// Returns the payload store that a queue in PostgreSQL has by default.
+    pub fn payloads_in_queue_database(
+        &self,
+        environment: &impl Environment,
+    ) -> Option<PayloadLocation> {
+        let database = self.worker_queue.database()?;
+        Some(PayloadLocation::Postgres {
+            name: database.name().to_owned(),
+            database: database.settings(environment).ok().map(Box::new),
+        })
     }
 
     /// Returns the secret references of all sources.
@@ -264,23 +290,34 @@ impl Settings {
         }
     }
 
-    /// Returns references to the secrets that are read only at startup: the admin token, and those of the claim store
-    /// and the queue.
+    /// Returns references to the secrets of the databases of the claim store and the queue.
+    pub fn backend_database_secrets(&self) -> impl Iterator<Item = &SecretRef> {
+        let claims = match &self.backend.store {
+            StoreSettings::Postgres(database) => database.references(),
+            _ => &[],
+        };
+        let queue = self.worker_queue.database().map(NamedDatabase::references);
+        claims.iter().chain(queue.unwrap_or_default())
+    }
+
+    /// Returns references to the admin token, and to the secrets of the claim store and the queue. Only those of their
+    /// databases can change without a restart.
     pub fn fixed_secrets(&self) -> impl Iterator<Item = &SecretRef> {
         let passwords = match &self.backend.store {
             StoreSettings::Redis(servers) => [&servers.password, &servers.sentinel_password],
             _ => [&None, &None],
         };
-        let database = match &self.backend.store {
-            StoreSettings::Postgres(database) => database.references(),
-            _ => &[],
-        };
         passwords
             .into_iter()
             .flatten()
-            .chain(database)
+            .chain(self.backend_database_secrets())
             .chain(&self.admin_token)
-            .chain(self.worker_queue.references())
+            .chain(
+                self.worker_queue
+                    .references()
+                    .iter()
+                    .filter(|_| self.worker_queue.database().is_none()),
+            )
     }
 
     /// Restores from `before` the settings that cannot change without a restart. Returns the names of the sections in
@@ -331,10 +368,10 @@ impl Settings {
         macro_rules! keep {
             ($($section:literal: $($field:ident),+;)+) => {
                 $($(
-                    if self.$field != before.$field && sections.last() != Some(&$section) {
+                    if self.$field != before.$field {
                         sections.push($section);
+                        self.$field.clone_from(&before.$field);
                     }
-                    self.$field.clone_from(&before.$field);
                 )+)+
             };
         }
@@ -349,6 +386,10 @@ impl Settings {
             "[fetch]": fetch;
             "[payloads]": payloads;
         }
+        if !before.worker.parking_secrets.is_empty() {
+            self.worker.parking_secrets = self.worker.sections.parking_references();
+        }
+        sections.dedup();
         sections
     }
 }

@@ -13,6 +13,7 @@ use std::time::Duration;
 
 use data_encoding::HEXLOWER_PERMISSIVE;
 use hookgate_aws::AwsSettings;
+use hookgate_payloads::PayloadLocation;
 use hookgate_plugin_host::SandboxLimits;
 use hookgate_process::admin::TokenDirectories;
 use hookgate_providers::registry::PinnedDigests;
@@ -43,12 +44,19 @@ pub(super) fn validate(mut config: Config, directory: &Path, problems: &mut Prob
         proxy: aws_proxy,
         ..config.aws.unchecked_settings(queue_region, directory)
     };
+    let worker_queue = WorkerQueue::new(&backend.queue, &worker.sections);
     let payloads = match &config.payloads {
         Some(written) => written
             .location(directory, aws.clone())
             .map_err(|problem| problems.add_new(problem))
             .ok(),
-        None => backend.queue_directory().map(Payloads::default_location),
+        None => match worker_queue.database() {
+            Some(database) => Some(PayloadLocation::Postgres {
+                name: database.name().to_owned(),
+                database: None,
+            }),
+            None => backend.queue_directory().map(Payloads::default_location),
+        },
     };
     let server = &config.server;
     let settings = Settings {
@@ -59,7 +67,7 @@ pub(super) fn validate(mut config: Config, directory: &Path, problems: &mut Prob
             configuration: Some(directory.to_owned()),
         },
         api: api::settings(config, &worker, directory, problems),
-        worker_queue: WorkerQueue::new(&backend.queue, &worker.sections),
+        worker_queue,
         worker,
         listen: address(&config.server.listen, "server", problems),
         admin_listen: address(&config.admin.listen, "admin", problems),

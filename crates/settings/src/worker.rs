@@ -16,7 +16,8 @@ use hookgate_postgres_backend::PostgresQueue;
 use hookgate_providers::registry::Registry;
 use hookgate_providers::transforms;
 use hookgate_worker::hosted::{
-    ApiUse, ParsedSections, RemoteQueues, RoutedSource, SourceRules, WorkerPlan, WorkerSections,
+    ApiUse, NamedDatabase, ParsedSections, RemoteQueues, RoutedSource, SourceRules, WorkerPlan,
+    WorkerSections,
 };
 use hookgate_worker_aws::client::AccessKey;
 use hookgate_worker_aws::sqs::QueueSettings as RemoteQueue;
@@ -80,6 +81,7 @@ impl WorkerSettings {
         let sections = WorkerSections::new(parsed, directory, aws_proxy);
         Self {
             secrets: sections.references(),
+            parking_secrets: Vec::new(),
             history_secrets: sections.history_references(),
             sections: Arc::new(sections),
             admin_listen,
@@ -102,6 +104,14 @@ impl WorkerQueue {
             Self::Listener { secret, .. } => std::slice::from_ref(secret),
             Self::Postgres(queue) => queue.database.references(),
             Self::Local | Self::Sqs { .. } => &[],
+        }
+    }
+
+    /// Returns the queue's database, if it is in PostgreSQL.
+    pub fn database(&self) -> Option<&NamedDatabase> {
+        match self {
+            Self::Postgres(queue) => Some(&queue.database),
+            Self::Local | Self::Sqs { .. } | Self::Listener { .. } => None,
         }
     }
 
@@ -346,7 +356,7 @@ impl LoadedConfig {
                 database_queue: database_queue
                     .map_err(|problem| problems.add(problem))
                     .ok()?,
-                plan: plan.with_payloads(self.settings.payloads.clone()),
+                plan: plan.with_payloads(self.settings.payload_location(environment)),
                 queues,
                 shares_queue: self.settings.consumers.is_some()
                     || matches!(self.settings.worker_queue, WorkerQueue::Listener { .. }),

@@ -3,7 +3,6 @@
 //! A statement names its parameters `$1`, `$2` and so on. Values are never part of its text.
 
 mod error;
-mod idle;
 mod location;
 pub mod postgres;
 mod privileges;

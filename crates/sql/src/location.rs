@@ -5,13 +5,13 @@ use std::path::{Path, PathBuf};
 use std::pin::Pin;
 use std::sync::Arc;
 
-use tokio_postgres::Client;
+use crate::postgres::PooledClient;
 
-/// Opens a connection, and spawns the task that serves its socket on the current runtime.
+/// Borrows a connection from a pool.
 pub type Connect = Arc<dyn Fn() -> Connecting + Send + Sync>;
 
-/// A connection that is being opened. Its error is a message for the operator.
-pub type Connecting = Pin<Box<dyn Future<Output = Result<Client, String>> + Send>>;
+/// The wait for a connection. Its error is a message for the operator.
+pub type Connecting = Pin<Box<dyn Future<Output = Result<Box<dyn PooledClient>, String>> + Send>>;
 
 /// The place of a store.
 #[derive(Clone)]
@@ -22,7 +22,7 @@ pub enum Location {
     Postgres {
         /// The schema's name, which must contain only letters, digits and `_`.
         schema: String,
-        /// Opens a connection.
+        /// Borrows a connection.
         connect: Connect,
     },
 }

@@ -1,18 +1,19 @@
-//! A blocking connection to PostgreSQL.
+//! Blocking statements on PostgreSQL.
 //!
-//! The connection keeps no session state, so it works through a transaction pooler. It runs on a runtime of its own.
-//! For the same reason, it can be closed while it is idle, and opened again for the next statement.
+//! A connection is borrowed from a pool for one statement or one transaction. It keeps no session state, so this works
+//! through a transaction pooler.
 
-use std::sync::Arc;
+use std::cell::RefCell;
+use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
-use futures_util::future::try_join_all;
 use tokio::runtime::{Builder, Runtime};
+use tokio::time::timeout;
 use tokio_postgres::Client;
+use tokio_postgres::error::{Severity, SqlState};
 use tokio_postgres::types::{ToSql, Type};
 
 use crate::error::{Result, SqlError};
-use crate::idle::IdleSlot;
 use crate::location::Connect;
 use crate::value::{Row, Value};
 
@@ -23,44 +24,53 @@ pub const UNFINISHED_TABLES: &str = "
     WHERE nspname = $1 AND relkind = 'r' AND relname ~ ('^(' || $2 || ')$')
         AND NOT EXISTS (SELECT FROM pg_index WHERE indrelid = pg_class.oid AND indisprimary)";
 
-/// The idle time after which a connection is closed, so that a burst of requests does not keep the server's connections.
-const IDLE_TIMEOUT: Duration = Duration::from_mins(1);
+/// Returns the runtime that serves the sockets of all pooled connections.
+///
+/// # Panics
+///
+/// If the process cannot start its threads.
+pub fn runtime() -> &'static Runtime {
+    static RUNTIME: LazyLock<Runtime> = LazyLock::new(|| {
+        // A login takes milliseconds of CPU time, during which the second thread serves the other sockets.
+        let mut builder = Builder::new_multi_thread();
+        let runtime = builder
+            .worker_threads(2)
+            .thread_name("postgres")
+            .enable_all()
+            .build();
+        runtime.expect("the threads for PostgreSQL's connections can be started")
+    });
+    &RUNTIME
+}
+
+/// A borrowed connection. Dropping it closes the connection.
+pub trait PooledClient: Send + Sync {
+    /// Returns the driver's client.
+    fn client(&self) -> &Client;
+
+    /// Returns the connection to its pool. It must have no running statement and no open transaction.
+    fn release(self: Box<Self>);
+}
+
+type DriverResult<T> = std::result::Result<T, tokio_postgres::Error>;
 
 /// A statement's parameter, with its type.
 pub type Parameter<'a> = (Box<dyn ToSql + Sync + 'a>, Type);
 
-/// A connection whose methods block, so they must not be called in an asynchronous task.
+/// A client whose methods block, so they must not be called in an asynchronous task. Dropping it rolls back its transaction.
 pub struct PostgresConnection {
-    session: IdleSlot<Session>,
     connect: Connect,
     timeout: Duration,
+    transaction: RefCell<Transaction>,
 }
 
-/// An open connection, and the runtime that serves its socket.
-struct Session {
-    client: Client,
-    runtime: BackgroundRuntime,
-    timeout: Duration,
-}
-
-/// A runtime that may be dropped in an asynchronous task. It is `None` only while it is being dropped.
-struct BackgroundRuntime(Option<Runtime>);
-
-impl BackgroundRuntime {
-    fn block_on<T>(&self, work: impl Future<Output = T>) -> T {
-        self.0
-            .as_ref()
-            .expect("the runtime exists until it is dropped")
-            .block_on(work)
-    }
-}
-
-impl Drop for BackgroundRuntime {
-    fn drop(&mut self) {
-        if let Some(runtime) = self.0.take() {
-            runtime.shutdown_background();
-        }
-    }
+#[derive(Default)]
+enum Transaction {
+    #[default]
+    None,
+    Open(Box<dyn PooledClient>),
+    /// A statement has failed. The following ones must not run on another connection, which would commit them.
+    Failed,
 }
 
 fn scalar_parameter(value: &Value) -> Parameter<'_> {
@@ -108,93 +118,143 @@ fn convert_row(row: &tokio_postgres::Row) -> Result<Row> {
         .map_err(|_| SqlError::UnexpectedValue)
 }
 
-impl Session {
-    fn open(connect: &Connect, timeout: Duration) -> Result<Self> {
-        let runtime = Builder::new_current_thread().enable_all().build();
-        let runtime = runtime.map_err(|error| SqlError::no_response(error.to_string()))?;
-        let runtime = BackgroundRuntime(Some(runtime));
-        let client = runtime.block_on(connect()).map_err(SqlError::no_response)?;
-        Ok(Self {
-            client,
-            runtime,
-            timeout,
-        })
-    }
-
-    fn wait<T>(
-        &self,
-        work: impl Future<Output = std::result::Result<T, tokio_postgres::Error>>,
-    ) -> Result<T> {
-        // In a transaction, the server's own timeout comes first, and leaves the connection usable.
-        let limit = self.timeout + Duration::from_secs(1);
-        let result = self
-            .runtime
-            .block_on(async { tokio::time::timeout(limit, work).await });
-        let timeout_error =
-            |_| SqlError::no_response(format!("PostgreSQL did not respond within {limit:?}"));
-        Ok(result.map_err(timeout_error)??)
-    }
-
-    fn run(&self, statements: &[(String, Vec<Parameter<'_>>)]) -> Result<Vec<Row>> {
-        let queries = statements.iter().map(async |(sql, parameters)| {
-            let parameters: Vec<_> = parameters
-                .iter()
-                .map(|(value, sql_type)| (&**value, sql_type.clone()))
-                .collect();
-            self.client.query_typed(sql, &parameters).await
-        });
-        self.wait(try_join_all(queries))?
+async fn run_all(
+    client: &Client,
+    statements: &[(String, Vec<Parameter<'_>>)],
+) -> DriverResult<Vec<tokio_postgres::Row>> {
+    let mut rows = Vec::new();
+    // Statements that were sent ahead would fill the socket while a slow one runs, which ends in `tcp_user_timeout`.
+    for (sql, parameters) in statements {
+        let parameters: Vec<_> = parameters
             .iter()
-            .flatten()
-            .map(convert_row)
-            .collect()
+            .map(|(value, sql_type)| (&**value, sql_type.clone()))
+            .collect();
+        rows.extend(client.query_typed(sql, &parameters).await?);
+    }
+    Ok(rows)
+}
+
+/// Returns false if the connection has ended, or its server has become a standby.
+fn is_reusable_after(error: &tokio_postgres::Error) -> bool {
+    error.as_db_error().is_some_and(|error| {
+        error.parsed_severity() == Some(Severity::Error)
+            && *error.code() != SqlState::READ_ONLY_SQL_TRANSACTION
+    })
+}
+
+impl Drop for PostgresConnection {
+    fn drop(&mut self) {
+        self.roll_back();
     }
 }
 
 impl PostgresConnection {
-    /// Connects. `timeout` applies to each call.
-    pub fn open(connect: &Connect, timeout: Duration) -> Result<Self> {
-        let session = IdleSlot::new(Session::open(connect, timeout)?, IDLE_TIMEOUT);
-        Ok(Self {
-            session: session.map_err(|error| SqlError::no_response(error.to_string()))?,
+    /// Creates the client without connecting. `timeout` applies to each call.
+    pub fn new(connect: &Connect, timeout: Duration) -> Self {
+        Self {
             connect: Arc::clone(connect),
             timeout,
-        })
+            transaction: RefCell::default(),
+        }
     }
 
-    fn with_session<T>(&self, work: impl FnOnce(&Session) -> Result<T>) -> Result<T> {
-        self.session
-            .with_connection(|| Session::open(&self.connect, self.timeout), work)
+    fn borrow(&self) -> Result<Box<dyn PooledClient>> {
+        runtime()
+            .block_on((self.connect)())
+            .map_err(SqlError::no_response)
     }
 
-    /// Starts a transaction that the server ends if this process stalls, and runs the statements `first` in it. End it by
-    /// passing `COMMIT` or `ROLLBACK` to [`Self::batch`].
+    /// Runs `work` in the open transaction, or else on any connection.
+    fn call<T>(&self, work: impl AsyncFnOnce(&Client) -> DriverResult<T>) -> Result<T> {
+        let (connection, is_in_transaction) = match self.transaction.replace(Transaction::Failed) {
+            Transaction::Open(connection) => (connection, true),
+            Transaction::Failed => {
+                return Err(SqlError::no_response("the transaction has failed".into()));
+            }
+            Transaction::None => {
+                self.transaction.take();
+                (self.borrow()?, false)
+            }
+        };
+        // In a transaction, the server's own timeout comes first, and leaves the connection usable.
+        let limit = self.timeout + Duration::from_secs(1);
+        let result = runtime().block_on(async { timeout(limit, work(connection.client())).await });
+        let result = result.map_err(|_| {
+            SqlError::no_response(format!("PostgreSQL did not respond within {limit:?}"))
+        })?;
+        match &result {
+            Err(error) if !is_reusable_after(error) => drop(connection),
+            Ok(_) if is_in_transaction => {
+                *self.transaction.borrow_mut() = Transaction::Open(connection)
+            }
+            Err(_) if is_in_transaction => self.release_after_rollback(connection),
+            Ok(_) | Err(_) => connection.release(),
+        }
+        Ok(result?)
+    }
+
+    fn release_after_rollback(&self, connection: Box<dyn PooledClient>) {
+        let limit = self.timeout;
+        runtime().spawn(async move {
+            if let Ok(Ok(())) = timeout(limit, connection.client().batch_execute("ROLLBACK")).await
+            {
+                connection.release();
+            }
+        });
+    }
+
+    /// Starts a transaction that the server ends if this process stalls, and runs the statements `first` in it.
     pub fn begin(&self, first: &str) -> Result<()> {
-        self.session.set_in_transaction(true);
+        self.roll_back();
+        self.transaction.replace(Transaction::Open(self.borrow()?));
+        // Only a warning shows that the commit's wait for the standbys was cancelled.
         self.batch(&format!(
-            "BEGIN ISOLATION LEVEL READ COMMITTED; SET LOCAL statement_timeout = {};
+            "BEGIN ISOLATION LEVEL READ COMMITTED; SET LOCAL statement_timeout = {}; SET LOCAL client_min_messages = warning;
              SET LOCAL idle_in_transaction_session_timeout = '10s'; {first}",
             self.timeout.as_millis()
         ))
     }
 
+    /// Commits the transaction.
+    pub fn commit(&self) -> Result<()> {
+        let result = self.batch("COMMIT");
+        if let Transaction::Open(connection) = self.transaction.take() {
+            connection.release();
+        }
+        result
+    }
+
+    /// Rolls back the transaction, if there is one, without waiting for the server.
+    pub fn roll_back(&self) {
+        if let Transaction::Open(connection) = self.transaction.take() {
+            self.release_after_rollback(connection);
+        }
+    }
+
     /// Runs statements that have no parameters.
     pub fn batch(&self, sql: &str) -> Result<()> {
-        self.with_session(|session| session.wait(session.client.batch_execute(sql)))?;
-        if matches!(sql, "COMMIT" | "ROLLBACK") {
-            self.session.set_in_transaction(false);
-        }
-        Ok(())
+        self.call(async |client| client.batch_execute(sql).await)
     }
 
     /// Runs a statement, and returns its rows.
     pub fn query(&self, sql: String, parameters: &[Value]) -> Result<Vec<Row>> {
-        self.run(&[(sql, parameters.iter().map(scalar_parameter).collect())])
+        let statement = [(sql, parameters.iter().map(scalar_parameter).collect())];
+        let is_alone = matches!(*self.transaction.borrow(), Transaction::None);
+        match self.run(&statement) {
+            // The default isolation level is stricter than the one that a transaction chooses.
+            Err(error) if is_alone && error.has_code(&SqlState::T_R_SERIALIZATION_FAILURE) => {
+                let rows = self.begin("").and_then(|()| self.run(&statement));
+                let committed = self.commit();
+                rows.and_then(|rows| committed.map(|()| rows))
+            }
+            result => result,
+        }
     }
 
-    /// Sends statements in one round trip, and returns all of their rows.
+    /// Runs statements in order, and returns all of their rows.
     pub fn run(&self, statements: &[(String, Vec<Parameter<'_>>)]) -> Result<Vec<Row>> {
-        self.with_session(|session| session.run(statements))
+        let rows = self.call(async |client| run_all(client, statements).await)?;
+        rows.iter().map(convert_row).collect()
     }
 
     /// Returns whether a schema has a table of this name.

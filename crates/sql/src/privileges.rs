@@ -12,7 +12,7 @@ impl Location {
         let Self::Postgres { schema, connect } = self else {
             return Ok(());
         };
-        let connection = PostgresConnection::open(connect, Duration::from_secs(10))?;
+        let connection = PostgresConnection::new(connect, Duration::from_secs(10));
         connection.check_table_privileges(schema)?;
         connection.check_privileges(schema)
     }

@@ -85,12 +85,14 @@ impl Reloadable for RunningWorker {
                 log_fixed_change(section);
             }
         }
+        file.apply_databases();
         self.worker.reload(loaded.settings.plan);
         self.worker.history().configure(loaded.settings.history);
         Ok(())
     }
 
     fn rotate(&self, file: &mut ReloadableFile) -> Vec<Problem> {
+        file.apply_databases();
         let Some((plan, problems)) = file.plan() else {
             return Vec::new();
         };

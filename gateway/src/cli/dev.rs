@@ -10,6 +10,7 @@ use hookgate_aws_backend::dynamodb::create_parking_table;
 use hookgate_backend::Backend as _;
 use hookgate_parking::any::ParkingSettings;
 use hookgate_parking::dynamodb::TableSettings;
+use hookgate_payloads::PayloadLocation;
 use hookgate_service::backends::{AnyQueue, AnyStore, Backends};
 use hookgate_settings::Settings;
 use hookgate_settings::aws_environment::AwsEnvironment;
@@ -116,9 +117,7 @@ async fn create_backends(
 }
 
 async fn create_bucket(settings: &Settings, out: &mut dyn Write) -> Result<(), String> {
-    if let Some(payloads) = &settings.payloads
-        && payloads.directory().is_none()
-    {
+    if let Some(payloads @ PayloadLocation::S3 { .. }) = &settings.payloads {
         payloads
             .create_bucket()
             .await

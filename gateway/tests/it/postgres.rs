@@ -228,10 +228,7 @@ async fn an_inspection_names_a_missing_migration_a_missing_privilege_and_unsafe_
 
     sql.query(&grant("INSERT")).await;
     let findings = bench.findings().await;
-    assert!(
-        findings.contains("`fsync = off`") && findings.contains("stricter than READ COMMITTED"),
-        "{findings}"
-    );
+    assert!(findings.contains("`fsync = off`"), "{findings}");
     bench.expect_grant(&long_lease_request("t.s.a")).await;
 }
 

@@ -26,7 +26,7 @@ pub(super) enum Database {
     /// The connection, and the inode of its file.
     Sqlite(Connection, u64),
     /// The connection, and the name of the schema.
-    Postgres(Box<PostgresConnection>, String),
+    Postgres(PostgresConnection, String),
 }
 
 impl Database {
@@ -70,11 +70,8 @@ impl Database {
         }
     }
 
-    pub fn connect(connect: &Connect, schema: &str) -> Result<Self> {
-        Ok(Self::Postgres(
-            Box::new(PostgresConnection::open(connect, TIMEOUT)?),
-            schema.to_owned(),
-        ))
+    pub fn connect(connect: &Connect, schema: &str) -> Self {
+        Self::Postgres(PostgresConnection::new(connect, TIMEOUT), schema.to_owned())
     }
 
     fn translate(&self, sql: &str) -> String {
@@ -114,7 +111,11 @@ impl Database {
             }
         }
         let result = work()?;
-        self.batch("COMMIT").map(|()| result)
+        match self {
+            Self::Sqlite(..) => self.batch("COMMIT")?,
+            Self::Postgres(connection, _) => connection.commit()?,
+        }
+        Ok(result)
     }
 
     pub fn has_tables(&self) -> Result<bool> {

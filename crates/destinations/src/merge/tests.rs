@@ -14,7 +14,7 @@ use super::*;
 
 /// A temporary warehouse for one test.
 enum Warehouse {
-    Postgres(Sql, Database),
+    Postgres(Box<Sql>, Database),
     DuckDb(tempfile::TempDir),
 }
 
@@ -22,7 +22,7 @@ impl Warehouse {
     async fn all_warehouses() -> [Self; 2] {
         let (sql, settings) = migrated().await;
         [
-            Self::Postgres(sql, Database::new(settings)),
+            Self::Postgres(sql.into(), Database::new(settings)),
             Self::DuckDb(tempfile::tempdir().unwrap()),
         ]
     }

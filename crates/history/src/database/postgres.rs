@@ -44,7 +44,7 @@ fn convert_scoped_result<T>(scope: Scope, result: std::result::Result<T, SqlErro
 impl Postgres {
     /// Connects. `timeout` applies to each call.
     pub fn open(connect: &Connect, schema: &str, timeout: Duration) -> Result<Self> {
-        let connection = PostgresConnection::open(connect, timeout)?;
+        let connection = PostgresConnection::new(connect, timeout);
         let tables = format!(
             "{}|({})_[0-9]+",
             CATALOG_TABLES.join("|"),
@@ -106,11 +106,12 @@ impl Database for Postgres {
     }
 
     fn commit(&mut self) -> Result<()> {
-        Ok(self.connection.batch("COMMIT")?)
+        Ok(self.connection.commit()?)
     }
 
     fn roll_back(&mut self) -> Result<()> {
-        Ok(self.connection.batch("ROLLBACK")?)
+        self.connection.roll_back();
+        Ok(())
     }
 
     fn server_time(&mut self) -> Result<Option<u64>> {

@@ -134,7 +134,7 @@ impl PostgresBroker {
         );
         queue.start_maintenance();
         Self {
-            updates: BatchedStatement::start(&queue.client, &update, MAX_UPDATERS),
+            updates: BatchedStatement::start(&queue.delivery, &update, MAX_UPDATERS),
             queue,
             id,
             visibility,
@@ -150,7 +150,7 @@ impl PostgresBroker {
     }
 
     async fn receive(&self, max: usize, skipped: &[String]) -> Result<Lease, StoreError> {
-        let offset = self.queue.positions.offset(&self.queue.client).await?;
+        let offset = self.queue.positions.offset(&self.queue.delivery).await?;
         let token = fastrand::i64(..);
         let parameters = vec![
             parameter(self.id == QueueId::Dead, Type::BOOL),
@@ -161,7 +161,7 @@ impl PostgresBroker {
             parameter(i64::from(self.queue.policy.max_receives), Type::INT8),
             parameter(token, Type::INT8),
         ];
-        let mut rows = self.queue.client.execute(RECEIVE_SQL, parameters).await?;
+        let mut rows = self.queue.delivery.execute(RECEIVE_SQL, parameters).await?;
         if let Some(last) = rows.last() {
             // No name sorts between a name and this one.
             self.poll_state().next_tenant = [last.get("owner"), "\u{1}"].concat();
@@ -192,7 +192,8 @@ impl PostgresBroker {
             rows,
         }: Lease,
     ) -> Result<Vec<Pulled>, StoreError> {
-        let mut missing = MissingContents::new(&self.queue.client, self.id == QueueId::Dead, &rows);
+        let mut missing =
+            MissingContents::new(&self.queue.delivery, self.id == QueueId::Dead, &rows);
         let mut pulled_messages = Vec::with_capacity(rows.len());
         for (index, row) in rows.iter().enumerate() {
             let group: &str = row.get("key");

@@ -23,8 +23,10 @@ pub(super) fn with_referenced_files(
     settings: &Settings,
     before: &WatchedFiles,
 ) -> WatchedFiles {
+    let parking_secrets = settings.worker.sections.parking_references();
     let secrets = settings
         .reloadable_secrets()
+        .chain(&parking_secrets)
         .filter_map(|secret| Some(secret.path()?.to_owned()));
     let logo_path = settings
         .api

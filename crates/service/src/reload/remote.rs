@@ -86,6 +86,14 @@ impl AwsRefresher {
         let live_config = to.live.load_full();
         let is_changed = |at: &SecretRef| at.at_aws().is_some_and(|at| changed.contains(at));
         let settings = &live_config.loaded.settings;
+        for (name, result) in settings.worker.sections.apply_databases(&self.fetched) {
+            let user = format!("the database `{name}`");
+            if result == Ok(false) {
+                self.unusable.remove(&user);
+            } else {
+                self.record_rotation_result(user, result.err());
+            }
+        }
         let affected_sources = settings.sources.iter();
         let affected_sources =
             affected_sources.filter(|source| source.references().any(is_changed));
@@ -124,7 +132,15 @@ impl AwsRefresher {
                 control.map(|control| to.configure_api(api, control)).err(),
             );
         }
-        for at in settings.fixed_secrets().filter(|at| is_changed(at)) {
+        let is_fixed = |at: &SecretRef| {
+            settings
+                .backend_database_secrets()
+                .all(|reloaded| reloaded != at)
+        };
+        for at in settings
+            .fixed_secrets()
+            .filter(|at| is_changed(at) && is_fixed(at))
+        {
             tracing::warn!(target: target::RELOAD, "the new value of {at} takes effect at the next start");
         }
         !changed.is_empty()
@@ -177,7 +193,7 @@ impl AwsRefresher {
         self.record_rotation_result("a destination".into(), error);
     }
 
-    /// Records whether `user`, a source, destination or listener, can use its new secrets. Returns `true` if it can.
+    /// Records whether `user`, a source, destination, database or listener, can use its new secrets. Returns `true` if it can.
     fn record_rotation_result(&mut self, user: String, error: Option<String>) -> bool {
         let Some(reason) = error else {
             tracing::info!(target: target::RELOAD, "{user} now uses a new secret");

@@ -11,6 +11,7 @@ use hookgate_embedded::identity::QueueIdentity;
 use hookgate_embedded::loss;
 use hookgate_parking::any::ParkingSettings;
 use hookgate_parking::file::layout as parking_file;
+use hookgate_payloads::PayloadLocation;
 use hookgate_postgres_backend::PostgresQueue;
 use hookgate_recovery::store::LocalStore;
 use hookgate_settings::secret::Environment;
@@ -29,6 +30,7 @@ pub(super) enum PreviousStore {
     /// The embedded queue records this parking store, which cannot be read.
     RecordedParking(String),
     Payloads(PathBuf),
+    PostgresPayloads(String),
 }
 
 impl fmt::Display for PreviousStore {
@@ -69,6 +71,12 @@ impl fmt::Display for PreviousStore {
                 "the payload store has changed, but {0} has large or spilled events\n\
                  hint: move its contents to the new store, or set `payloads.directory = \"{0}\"`",
                 directory.display()
+            ),
+            Self::PostgresPayloads(location) => write!(
+                f,
+                "the payload store has changed, but {location} has large or spilled events\n\
+                 hint: remove [payloads] until `hookgate status` shows no queued, spilled, waiting or parked event, or give \
+                 them up by deleting the rows of the table `payload_objects`"
             ),
         }
     }
@@ -196,17 +204,25 @@ pub(super) async fn parking_stores(
     found
 }
 
-fn payload_stores(settings: &Settings) -> Vec<PreviousStore> {
+/// Returns the previous payload stores.
+async fn payload_stores(settings: &Settings, environment: &impl Environment) -> Vec<PreviousStore> {
     let current = settings
         .payloads
         .as_ref()
         .and_then(|store| store.directory());
     let mut directories = candidates(settings, &["payloads", "data/payloads"], current);
     directories.retain(|directory| LocalStore::Payloads.has_contents_in(directory));
-    directories
+    let mut found: Vec<_> = directories
         .into_iter()
         .map(PreviousStore::Payloads)
-        .collect()
+        .collect();
+    if !matches!(settings.payloads, Some(PayloadLocation::Postgres { .. }))
+        && let Some(default) = settings.payloads_in_queue_database(environment)
+        && default.has_events_in_database().await
+    {
+        found.push(PreviousStore::PostgresPayloads(default.to_string()));
+    }
+    found
 }
 
 /// Fails if a change of a store would leave events behind.
@@ -217,7 +233,7 @@ pub(crate) async fn expect_no_stranded_events(
 ) -> Result<(), IdentityError> {
     let mut found = Box::pin(queues(settings, pair, environment)).await;
     found.extend(Box::pin(parking_stores(settings, pair, environment)).await);
-    found.extend(payload_stores(settings));
+    found.extend(Box::pin(payload_stores(settings, environment)).await);
     let messages: Vec<_> = found.iter().map(ToString::to_string).collect();
     if messages.is_empty() {
         Ok(())

@@ -171,9 +171,18 @@ pub(super) async fn measure_local_stores(sources: UsageSources, live: Arc<ArcSwa
     loop {
         let started_at = Instant::now();
         let task_sources = sources.clone();
-        let local = spawn_blocking(move || local_usage(&task_sources))
+        let mut local = spawn_blocking(move || local_usage(&task_sources))
             .await
             .unwrap_or_default();
+        // The store reports its failure, during which it takes no further bodies.
+        if let Some(store) = &sources.gateway.messages.payloads {
+            for (tenant, bytes) in store.queued_bytes().await.unwrap_or_default() {
+                local
+                    .entry(TenantId::from_name(&tenant))
+                    .or_default()
+                    .queued_bodies += bytes;
+            }
+        }
         let store = sources.parking().map(|parking| parking.store());
         if let Some(store) = store.filter(|store| !store.is_shared()) {
             reader.read(&*store, ledger).await;

@@ -224,7 +224,10 @@ impl<D: Deliver> WorkerInstance<D> {
     /// Returns whether the limits of `plan`, and whether its parking store, differ from those of this worker. Neither
     /// can be reloaded.
     pub fn fixed_changes(&self, plan: &WorkerPlan<D>) -> (bool, bool) {
-        (self.limits != plan.limits, self.parking != plan.parking)
+        (
+            self.limits != plan.limits,
+            !self.parking.can_change_to(&plan.parking),
+        )
     }
 
     /// Returns whether the payload store of `plan` differs from that of this worker. It cannot be reloaded.

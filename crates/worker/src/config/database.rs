@@ -8,19 +8,33 @@ use hookgate_config::problem::{KeyPath, Problem, nearest_of_few};
 use hookgate_config::secret::{Environment, ProcessEnvironment, SecretRef};
 use hookgate_delivery::processed;
 use hookgate_history::Location;
-use hookgate_postgres::{DatabaseSettings, schema_name};
+use hookgate_postgres::{DatabaseSettings, Purpose, schema_name};
 
 use super::file::{Database, File, Horizon};
 use super::loader::{Loader, SecretSource};
 use crate::config::bounds;
 
 /// A `[databases.NAME]` section that the gateway uses, before its secrets are read.
-#[derive(Clone, PartialEq, Eq)]
+#[derive(Clone, Eq)]
 pub struct NamedDatabase {
     name: String,
     section: Database,
     directory: PathBuf,
     references: Vec<SecretRef>,
+}
+
+/// Ignores the URL and the password, which a running store takes over.
+impl PartialEq for NamedDatabase {
+    fn eq(&self, other: &Self) -> bool {
+        let [own, others] = [self, other].map(|database| {
+            (
+                &database.name,
+                &database.section.schema,
+                database.section.max_connections,
+            )
+        });
+        own == others
+    }
 }
 
 /// Omits the URL, which may contain a password.
@@ -42,6 +56,11 @@ impl NamedDatabase {
             directory: directory.to_owned(),
             references: references.collect(),
         })
+    }
+
+    /// Returns the name of the section.
+    pub fn name(&self) -> &str {
+        &self.name
     }
 
     /// Returns the references to the URL and the password.
@@ -82,7 +101,7 @@ pub(super) fn read_by_name(
 pub(super) fn store_location(
     file: &File,
     name: &str,
-    suffix: &str,
+    (suffix, purpose): (&str, Purpose),
     at: &KeyPath,
     loader: &mut Loader<'_>,
 ) -> Option<Location> {
@@ -96,7 +115,7 @@ pub(super) fn store_location(
     );
     Some(Location::Postgres {
         schema: format!("{}_{suffix}", settings.schema),
-        connect: settings.for_store(),
+        connect: settings.for_store(purpose),
     })
 }
 
@@ -158,6 +177,7 @@ fn read_connection(
         None => settings.read_password_variable(&ProcessEnvironment),
     }
     settings.schema = schema?;
+    settings.name = Some(name.to_owned());
     settings.max_connections = section.max_connections.min(bounds::MAX_CONNECTIONS);
     Some(settings)
 }

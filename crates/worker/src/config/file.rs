@@ -519,8 +519,8 @@ pub struct Database {
     pub password: Option<SecretRef>,
     /// The schema that contains Hookgate's tables. Each queue needs a separate schema. Default `"hookgate"`.
     pub schema: String,
-    /// The maximum size of each connection pool, up to 10000. Each destination, the claim store, the parking store
-    /// and a relay have separate pools. Default 10.
+    /// The maximum number of connections of one process, up to 10000. All stores [share
+    /// them](../operations/several-machines.md#database-connections). Each destination and a relay may open as many again. Default 7.
     pub max_connections: usize,
     /// The age at which rows of `processed_events`, which prevent an event from being processed twice, are deleted. It
     /// must be longer than the sum of the durations in `[horizon]`. Default `"90days"`.

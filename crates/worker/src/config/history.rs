@@ -4,6 +4,7 @@ use std::path::Path;
 
 use hookgate_config::problem::{KeyPath, Problem, Problems};
 use hookgate_history::{HistorySettings, HistoryStore, Location, Retention};
+use hookgate_postgres::Purpose;
 
 use super::file::{File, History};
 use super::loader::{Loader, SecretSource};
@@ -48,7 +49,13 @@ pub(super) fn read(file: &File, loader: &mut Loader<'_>) -> Option<HistorySettin
                 key_path("database"),
                 section.path.as_ref().map(|_| conflict_message),
             );
-            database::store_location(file, name, "history", &key_path("database"), loader)?
+            database::store_location(
+                file,
+                name,
+                ("history", Purpose::History),
+                &key_path("database"),
+                loader,
+            )?
         }
     };
     Some(HistorySettings {

@@ -143,6 +143,13 @@ impl ReloadableFile {
         Some((plan?, problems))
     }
 
+    /// Passes the current URLs and passwords on to the running stores. Loading the file has reported unusable ones.
+    pub fn apply_databases(&self) {
+        if let Some(active) = &self.active {
+            active.apply_databases(&Fetched(&self.secrets));
+        }
+    }
+
     /// Returns the active `[history]` with the current secrets, if it exists and they are usable.
     pub fn history(&self) -> Option<HistorySettings> {
         self.active

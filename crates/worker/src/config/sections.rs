@@ -274,6 +274,25 @@ impl WorkerSections {
         NamedDatabase::find(&self.file, name, &self.directory)
     }
 
+    /// Passes the current URL and password of each database on to the running stores that use it. Returns its name, and
+    /// whether they have changed or the reason why they are unusable.
+    pub fn apply_databases(
+        &self,
+        environment: &dyn Environment,
+    ) -> Vec<(&str, Result<bool, String>)> {
+        let names = self
+            .file
+            .databases
+            .keys()
+            .filter(|name| hookgate_postgres::has_stores(name));
+        let apply = |name| {
+            let settings =
+                NamedDatabase::find(&self.file, name, &self.directory)?.settings(environment);
+            Some((name, settings.map(|settings| settings.apply_to_stores())))
+        };
+        names.map(String::as_str).filter_map(apply).collect()
+    }
+
     /// Returns the references to the secrets of all databases.
     pub fn database_references(&self) -> Vec<SecretRef> {
         self.file
@@ -408,7 +427,7 @@ fn control_location(file: &File, loader: &mut Loader<'_>) -> Option<Location> {
     database::store_location(
         file,
         name,
-        "control",
+        ("control", hookgate_postgres::Purpose::Other),
         &KeyPath::new(&["api", "database"]),
         loader,
     )

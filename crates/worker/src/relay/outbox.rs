@@ -124,7 +124,9 @@ impl Outbox {
 
     /// Checks the schema version and the role's privileges.
     pub async fn check(&self) -> Result<(), Failure> {
-        self.0.check(&["outbox", "processed_events"]).await
+        self.0
+            .check(&["outbox", "processed_events"], &["commit_durably"])
+            .await
     }
 
     /// Returns a handle to the rows of `processed_events` that count each event's outbox rows for a destination.

@@ -66,18 +66,19 @@ impl Template<'_> {
     pub fn text(&self) -> String {
         let source = self.source();
         let destination = self.destination();
+        let drain_delay = if self.init.database.is_some() {
+            "10s"
+        } else {
+            "0s"
+        };
+        let common = COMMON_TEMPLATE.replace("{drain_delay}", drain_delay);
         let Some(url) = &self.init.database else {
             return match destination {
-                Some(destination) => [
-                    COMMON_TEMPLATE,
-                    LOCAL_TEMPLATE,
-                    API_TEMPLATE,
-                    &source,
-                    &destination,
-                ]
-                .join("\n"),
+                Some(destination) => {
+                    [&common, LOCAL_TEMPLATE, API_TEMPLATE, &source, &destination].join("\n")
+                }
                 None => [
-                    COMMON_TEMPLATE,
+                    &common,
                     LOCAL_TEMPLATE,
                     &[API_TEMPLATE, NO_WORKER_TEMPLATE].concat(),
                     CONSUMERS_TEMPLATE,
@@ -92,7 +93,7 @@ impl Template<'_> {
         };
         let stores = FLEET_TEMPLATE.replace("{url}", &Value::from(url).to_string());
         let text = [
-            COMMON_TEMPLATE,
+            common.as_str(),
             &stores,
             &[API_TEMPLATE, FLEET_API_TEMPLATE].concat(),
             &source,

@@ -1,5 +1,7 @@
 //! Tests fleets that keep everything in PostgreSQL.
 
+mod managed;
+
 use std::cell::Cell;
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -188,6 +190,8 @@ async fn init_writes_a_fleet_that_works_after_migrate_and_keeps_the_password_out
     site.expect(&init, 0, "hookgate migrate").await;
     let mut config = site.read("hookgate.toml");
     assert!(!config.contains("hunter2") && site.read("database.key").trim() == url);
+    assert!(!config.contains("[payloads]") && config.contains("drain_delay = \"10s\""));
+    config = config.replace("\"10s\"", "\"0s\"");
     for port in [8080, 8081, 8082] {
         config = config.replace(&format!(":{port}\""), &format!(":{}\"", setup::port()));
     }
@@ -199,6 +203,7 @@ async fn init_writes_a_fleet_that_works_after_migrate_and_keeps_the_password_out
         &check,
         "`fsync = off`, so a crash of its machine can lose events",
     );
+    assert!(!check.contains("payloads"), "{check}");
 
     let gateway = site.serve().await;
     site.run("send acme/github", 0).await;

@@ -77,7 +77,7 @@ impl Shop {
         let migrate_output = run_cli(self.path(), "migrate", 0).await;
         assert_eq!(
             migrate_output,
-            "shop: the schema `hookgate` was migrated from version 0 to 7\n"
+            "shop: the schema `hookgate` was migrated from version 0 to 8\n"
         );
         self.sql
             .query(guide_sql_block("CREATE TABLE wallets"))
@@ -158,7 +158,7 @@ async fn one_command_delivers_the_gateways_queue_to_an_empty_database() {
     assert_eq!(sql.query(TOTALS_SQL).await, "2|100");
     let second_output = run_cli(directory, &format!("migrate --to {}", sql.url), 0).await;
     assert!(
-        second_output.ends_with("is already at version 7\n"),
+        second_output.ends_with("is already at version 8\n"),
         "{second_output}"
     );
     let migrate_output = run_cli(

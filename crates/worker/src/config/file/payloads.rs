@@ -9,7 +9,8 @@ use serde::Deserialize;
 
 /// The payload store, for [large events](../guides/limits.md#large-events) and the [spill](../guides/limits.md#the-spill). All
 /// gateways and workers of one installation use the same store, and nothing else may use it. Without this section, the embedded
-/// queue has one in `payloads` within its own directory, and other queues have none. Changes need a restart.
+/// queue has one in `payloads` within its own directory, a queue in PostgreSQL has one in its database, and SQS has none.
+/// Changes need a restart.
 #[derive(Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Payloads {

@@ -171,7 +171,7 @@ async fn a_queue_that_was_emptied_or_restored_continues_after_its_earlier_positi
 }
 
 #[tokio::test]
-async fn table_privileges_are_enough_and_a_strict_isolation_level_is_rejected() {
+async fn table_privileges_are_enough_and_a_strict_default_isolation_level_works() {
     let (sql, _) = migrated().await;
     let role = &sql.name;
     sql.query(&format!(
@@ -181,30 +181,43 @@ async fn table_privileges_are_enough_and_a_strict_isolation_level_is_rejected() 
     ))
     .await;
     let url = sql.url.replace("postgres@", &format!("{role}@"));
-    let strict_isolation_pair = open(&url, QueuePolicy::default());
-    let findings = strict_isolation_pair.queue.inspect().await.findings;
+    let pair = open(&url, QueuePolicy::default());
+    let findings = pair.queue.inspect().await.findings;
     let has_finding = |is_error, text| {
         let mut all = findings.iter();
         all.any(|found| found.is_error() == is_error && found.message.contains(text))
     };
-    assert!(has_finding(true, "READ COMMITTED"), "{findings:?}");
+    assert!(!has_finding(true, ""), "{findings:?}");
     assert!(has_finding(
         false,
         "`fsync = off`, so a crash of its machine can lose events"
     ));
-    let error = strict_isolation_pair
-        .accept(acceptance("t.a", "0"))
-        .await
-        .unwrap_err();
-    assert!(error.to_string().contains("READ COMMITTED"), "{error}");
-
-    sql.query(&format!("ALTER ROLE {role} RESET ALL")).await;
-    let pair = open(&url, QueuePolicy::default());
     pair.accept(acceptance("t.a", "1")).await.unwrap();
     let broker = events_broker(&pair);
     let pulled = receive(&broker, 10).await;
     assert_eq!(summary(&pulled), ["1:1"]);
     broker.delete(&pulled[0].receipt).await.unwrap();
+}
+
+#[tokio::test]
+async fn neon_needs_no_fsync_of_its_own() {
+    let (sql, _) = migrated().await;
+    sql.query(&format!(
+        "ALTER DATABASE {} SET neon.safekeepers = 'a:1,b:1,c:1'",
+        sql.name
+    ))
+    .await;
+    let findings = open(&sql.url, QueuePolicy::default())
+        .queue
+        .inspect()
+        .await
+        .findings;
+    assert!(
+        findings
+            .iter()
+            .all(|found| !found.is_error() && !found.message.contains("fsync")),
+        "{findings:?}"
+    );
 }
 
 #[tokio::test]
