@@ -85,6 +85,11 @@ class Snowflake(unittest.TestCase):
         self.assertEqual(json.loads(row.pop("context")), json.loads(expected.pop("context")))
         self.assertEqual(row, expected | {"body": body})
 
+    def test_the_body_column_has_room_for_the_largest_body(self):
+        # fakesnow does not enforce lengths. Snowflake's default for BINARY is 8 MiB.
+        length = re.search(r"body BINARY\((\d+)\)", statements("snowflake", "s3://lake/hookgate")[0])
+        self.assertGreaterEqual(int(length[1]) if length else 8 << 20, 32 << 20)
+
     def test_copies_of_an_event_become_one_row_with_the_first_and_the_last_time(self):
         def merge(*copies):
             rows = self.merge(*({"effect": effect, "seen_at": second(number)} for effect, number in copies))

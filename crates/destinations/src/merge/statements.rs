@@ -1,6 +1,6 @@
 //! Generates the CREATE TABLE and MERGE statements in each warehouse's SQL dialect. All four dialects use the same
-//! structure, so the tests on PostgreSQL and DuckDB also cover the logic for Snowflake and BigQuery, which tests do not
-//! run.
+//! structure, so the tests on PostgreSQL and DuckDB also cover the logic for Snowflake and BigQuery. `make
+//! test-warehouses` runs the former's statements in an emulator, and parses the latter's.
 //!
 //! Merging is idempotent. For an event that is already in the table, only `last_seen_at` changes, and it never
 //! decreases.
@@ -58,7 +58,8 @@ impl Dialect<'_> {
         let names = match self {
             Self::Postgres => ["text", "timestamptz", "jsonb", "bytea"],
             Self::DuckDb => ["VARCHAR", "TIMESTAMPTZ", "JSON", "BLOB"],
-            Self::Snowflake(_) => ["STRING", "TIMESTAMP_TZ", "VARIANT", "BINARY"],
+            // The default length of 8 MiB is less than that of the largest body.
+            Self::Snowflake(_) => ["STRING", "TIMESTAMP_TZ", "VARIANT", "BINARY(67108864)"],
             Self::BigQuery(_) => ["STRING", "TIMESTAMP", "JSON", "BYTES"],
         };
         names[kind as usize]

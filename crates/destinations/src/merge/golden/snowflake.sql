@@ -9,7 +9,7 @@ CREATE TABLE IF NOT EXISTS raw.events (
     subject STRING,
     content_type STRING,
     context VARIANT,
-    body BINARY,
+    body BINARY(67108864),
     first_seen_at TIMESTAMP_TZ,
     last_seen_at TIMESTAMP_TZ,
     PRIMARY KEY (effect)
