@@ -174,7 +174,16 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: The missed webhooks of the source {{ $labels.tenant }}/{{ $labels.source }} cannot be recovered.
-          description: The log names the cause, such as a revoked credential. See docs/guides/failures.md#recovering-missed-webhooks.
+          description: The log names the cause, such as a revoked credential or a disabled webhook. See docs/guides/failures.md#recovering-missed-webhooks.
+
+      - alert: HookgateWebhookLacksTypes
+        # 30 minutes span two runs by default, which leaves time to change a route and then the webhook.
+        expr: min by (job, tenant, source) (hookgate_webhook_missing_types) > 0
+        for: 30m
+        labels: { severity: warning }
+        annotations:
+          summary: The provider's webhook for the source {{ $labels.tenant }}/{{ $labels.source }} lacks event types that routes name.
+          description: The log names the types. Select them at the provider. See docs/guides/failures.md#checking-the-providers-webhook.
 
       - alert: HookgateClaimsUnsettled
         expr: sum by (job) (rate(hookgate_unsettled_total[5m])) > 0

@@ -177,6 +177,16 @@ HookgateRecoveryFailing:
     hookgate_recovery_failing{job="a",instance="c",tenant="t",source="s"}: 0+0x60
     hookgate_recovery_failing{job="a",instance="b",tenant="t",source="brief"}: 0+0x9 1+0x50
 
+HookgateWebhookLacksTypes:
+  minute: 33
+  labels: { job: a, tenant: t, source: s }
+  firing:
+    hookgate_webhook_missing_types{job="a",instance="b",tenant="t",source="s"}: 2+0x60
+    hookgate_webhook_missing_types{job="a",instance="b",tenant="t",source="other"}: 0+0x60
+  quiet:
+    hookgate_webhook_missing_types{job="a",instance="b",tenant="t",source="s"}: 0+0x60
+    hookgate_webhook_missing_types{job="a",instance="b",tenant="t",source="brief"}: 0+0x9 1+0x50
+
 HookgateClaimsUnsettled:
   minute: 13
   labels: { job: a }

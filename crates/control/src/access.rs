@@ -82,7 +82,7 @@ fn access_rule(method: &Method, route: &str) -> Option<Rule> {
                 "tenants" | "tokens" | "audit" | "encryption-keys" | "plugins" | "events"
                 | "rejections" | "parked" | "activity" | "health" | "backlogs" | "queue"
                 | "timelines" | "gaps" | "replays" | "claims" | "unbound-accounts"
-                | "silent-sources",
+                | "silent-sources" | "recovery-problems",
             ]
             | ["replays", "{replay}"]
             | ["parked", "audit"]
@@ -114,7 +114,8 @@ fn tenant_rule(method: &str, segments: &[&str]) -> Option<Rule> {
             | [
                 "limits" | "events" | "rejections" | "replays" | "parked" | "sources"
                 | "destinations" | "routes" | "routing" | "activity" | "health" | "backlogs"
-                | "usage" | "timelines" | "gaps" | "accounts" | "silent-sources",
+                | "usage" | "timelines" | "gaps" | "accounts" | "silent-sources"
+                | "recovery-problems",
             ]
             | ["sources" | "destinations" | "routes", "{name}"]
             | ["accounts", "{owner}", "{source}", "{account}"]

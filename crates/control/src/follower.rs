@@ -16,6 +16,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use hookgate_process::clock::SharedClock;
+use hookgate_schema::RouteSettings;
 use tokio::sync::{oneshot, watch};
 
 use crate::host::Host;
@@ -74,6 +75,29 @@ struct FollowerStatus {
     has_loaded: AtomicBool,
     problems: Mutex<Vec<String>>,
     deletions: Mutex<BTreeMap<String, Deletion>>,
+    /// The routes that have `type`, of each tenant that has any.
+    typed_routes: Mutex<BTreeMap<String, Vec<RouteSettings>>>,
+}
+
+impl FollowerStatus {
+    fn set_routes<'a>(&self, tenant: &str, routes: impl Iterator<Item = &'a RouteSettings>) {
+        let routes: Vec<_> = routes
+            .filter(|route| route.r#type.is_some())
+            .map(|route| RouteSettings {
+                when: None,
+                ..route.clone()
+            })
+            .collect();
+        let mut all = self
+            .typed_routes
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
+        if routes.is_empty() {
+            all.remove(tenant);
+        } else {
+            all.insert(tenant.to_owned(), routes);
+        }
+    }
 }
 
 /// A handle to the thread, which ends when the last clone has been dropped.
@@ -176,6 +200,19 @@ impl Follower {
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
             .clone()
+    }
+
+    /// Returns the routes that have `type`, without their filters, and each with the name of its tenant.
+    pub fn typed_routes(&self, is_selected: impl Fn(&str) -> bool) -> Vec<(String, RouteSettings)> {
+        let all = self
+            .status
+            .typed_routes
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
+        all.iter()
+            .filter(|(tenant, _)| is_selected(tenant))
+            .flat_map(|(tenant, routes)| routes.iter().map(|route| (tenant.clone(), route.clone())))
+            .collect()
     }
 
     /// Returns the deleted tenants whose job has not finished, or whose names are reserved at the time `now`.

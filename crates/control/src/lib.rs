@@ -61,7 +61,8 @@ pub use host::preview::{
     DestinationPreview, EventPreview, PreviewInput, RequestPreview, RoutePreview,
 };
 pub use host::recovery::{
-    RecoveryCounts, RecoveryHost, RecoveryHostError, RecoveryRun, RecoveryStatus,
+    RecoveryCounts, RecoveryHost, RecoveryHostError, RecoveryProblem, RecoveryRun, RecoveryStatus,
+    WebhookComparison,
 };
 pub use host::usage::{HistoryUsage, LimitUsage, Usage};
 pub use host::{

@@ -63,7 +63,8 @@ use tokio::time::{Instant, timeout};
 use crate::outcome::Outcome;
 use crate::pressure::{self, Pressure};
 use crate::tenants::{
-    BindingSnapshot, BindingStatus, ClaimOutage, ReadySource, SilentSource, Source, Tenants,
+    BindingSnapshot, BindingStatus, ClaimOutage, ReadySource, RecoveryProblems, SilentSource,
+    Source, Tenants,
 };
 use acceptor::Acceptor;
 use event::PendingEvent;
@@ -88,6 +89,8 @@ pub struct Gateway<B> {
     pub binding_status: ArcSwap<BindingStatus>,
     /// The sources that are silent in the whole fleet, by name.
     pub silent_sources: ArcSwap<Vec<SilentSource>>,
+    /// The problems that recovery has found in the whole fleet.
+    pub recovery_problems: RecoveryProblems,
     /// Signals that a recovery has been requested at this gateway.
     pub recovery_requests: watch::Sender<()>,
     /// The claim store and the queue.
@@ -182,6 +185,7 @@ impl<B: Backend> GatewayBuilder<B> {
             tenants: ArcSwap::default(),
             binding_status: ArcSwap::default(),
             silent_sources: ArcSwap::default(),
+            recovery_problems: RecoveryProblems::default(),
             recovery_requests: watch::Sender::new(()),
             backend,
             clock,

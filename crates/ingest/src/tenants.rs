@@ -30,7 +30,7 @@ use http::HeaderName;
 pub(crate) use ownership::{BindingSnapshot, Ownership};
 pub use ownership::{BindingStatus, StoreContact};
 pub use quota::{RateLimit, TenantLimits, TenantQuota};
-pub use recovery::{ProviderWebhook, Recovery, RecoverySettings};
+pub use recovery::{ProviderWebhook, Recovery, RecoveryProblems, RecoverySettings};
 pub use rejections::RejectionRate;
 use rpds::HashTrieMapSync;
 
@@ -156,6 +156,21 @@ impl Tenants {
     /// Returns the source at `/in/{tenant}/{source}`.
     pub fn find(&self, tenant: &str, source: &str) -> Option<&Arc<Source>> {
         self.tenant(tenant)?.get(source)
+    }
+
+    /// Returns the name under which a tenant receives a shared source's events, if it has accounts at that source.
+    pub fn received_name<'a>(&self, tenant: &str, source: &'a Source) -> Option<&'a str> {
+        let name = &source
+            .state
+            .as_ref()
+            .ok()?
+            .identity
+            .account
+            .as_ref()?
+            .shared_name;
+        let file_tenant = self.file_bindings.tenant(tenant);
+        let bound = file_tenant.or_else(|| self.managed_bindings.tenant(tenant))?;
+        bound.accounts.contains_key(name).then_some(name.as_str())
     }
 
     /// Returns whether any source requires a client certificate.

@@ -1,13 +1,16 @@
 //! Asks providers for the events that sources with `recover` have missed.
 //!
 //! Each gateway has a task for each such source, and a lease in the parking store lets one of them run at a time. An adapter
-//! knows one provider's API. Repeating a run is harmless, because every event passes through its claim.
+//! knows one provider's API. Repeating a run is harmless, because every event passes through its claim. Each run also compares
+//! the webhook's settings at the provider with the routes.
 
 mod github;
 mod provider_api;
+mod routes;
 mod run;
 pub(crate) mod state;
 mod stripe;
+mod subscription;
 mod task;
 
 use std::collections::{HashMap, HashSet};
@@ -20,6 +23,7 @@ use hookgate_ingest::pipeline::Gateway;
 use hookgate_ingest::tenants::{Recovery, Tenants};
 use hookgate_settings::settings::FetchSettings;
 use hookgate_worker::hosted::ParkingHandle;
+pub(crate) use routes::RouteReader;
 use state::RecoveryState;
 use task::SourceTask;
 use tokio::time::sleep;
@@ -67,6 +71,7 @@ pub(super) async fn watch(
     gateway: &Arc<Gateway<Backends>>,
     find_store: impl Fn() -> Option<ParkingHandle>,
     fetch: impl Fn() -> FetchSettings,
+    routes: RouteReader,
 ) {
     let mut known_tenants = Arc::<Tenants>::default();
     let mut tasks = HashMap::<String, (Arc<Recovery>, AbortOnDropHandle<()>)>::new();
@@ -82,7 +87,7 @@ pub(super) async fn watch(
                 let name = format!("{}/{}", source.tenant, source.name);
                 let running_task = old_tasks.remove(&name).filter(|(old, _)| old == recovery);
                 let running_task = running_task.unwrap_or_else(|| {
-                    let task = SourceTask::new(gateway, &store, source, recovery, fetch());
+                    let task = SourceTask::new(gateway, &store, source, recovery, fetch(), &routes);
                     delay += STAGGER_DELAY;
                     (
                         Arc::clone(recovery),

@@ -191,7 +191,11 @@ impl Service {
                 .or_else(remote)
         };
         let fetch = || self.live.load().loaded.settings.fetch.clone();
-        super::recover::watch(&self.gateway, store, fetch).await;
+        let routes = super::recover::RouteReader {
+            config: Arc::clone(&self.live),
+            follower: self.api.as_ref().map(|api| api.follower.clone()),
+        };
+        super::recover::watch(&self.gateway, store, fetch, routes).await;
     }
 
     /// Runs the periodic tasks until a signal arrives or the worker fails.

@@ -65,6 +65,7 @@ pub struct Telemetry {
     same_id: Family<SourceLabels, Counter>,
     silent: Family<SourceLabels, Gauge>,
     recovery_failing: Family<SourceLabels, Gauge>,
+    missing_types: Family<SourceLabels, Gauge>,
     recovered: Family<SourceLabels, Counter>,
     account_events: Family<labels::AccountLabels, Counter>,
     unclaimed: Family<SourceLabels, Counter>,
@@ -255,18 +256,24 @@ impl Telemetry {
         self.increment(tenant, &self.limited, labels);
     }
 
-    /// Records whether a source's latest recovery has failed. `None` removes the series.
-    pub fn set_recovery_failing(&self, source: &SourceMetrics, is_failing: Option<bool>) {
-        let labels = source.labels();
-        match is_failing {
-            Some(is_failing) => {
-                _ = self
-                    .recovery_failing
-                    .get_or_create(&labels)
-                    .set(is_failing.into());
-            }
-            None => _ = self.recovery_failing.remove(&labels),
-        }
+    /// Records whether a source's latest recovery has failed.
+    pub fn set_recovery_failing(&self, source: &SourceMetrics, is_failing: bool) {
+        self.recovery_failing
+            .get_or_create(&source.labels())
+            .set(is_failing.into());
+    }
+
+    /// Records the number of event types that routes name and a source's webhook lacks.
+    pub fn set_missing_types(&self, source: &SourceMetrics, count: usize) {
+        self.missing_types
+            .get_or_create(&source.labels())
+            .set(count.try_into().unwrap_or(i64::MAX));
+    }
+
+    /// Removes the gauges of a source that is no longer recovered.
+    pub fn remove_recovery(&self, source: &SourceMetrics) {
+        self.recovery_failing.remove(&source.labels());
+        self.missing_types.remove(&source.labels());
     }
 
     /// Counts a missed event that has been fetched, or whose redelivery has been requested.

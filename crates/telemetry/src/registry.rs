@@ -48,6 +48,7 @@ impl Default for Telemetry {
             same_id: Family::default(),
             silent: Family::default(),
             recovery_failing: Family::default(),
+            missing_types: Family::default(),
             recovered: Family::default(),
             account_events: Family::default(),
             unclaimed: Family::default(),
@@ -149,6 +150,11 @@ impl Telemetry {
             "recovery_failing",
             "1 if the latest scheduled recovery of a source has failed, at any gateway",
             self.recovery_failing.clone(),
+        );
+        registry.register(
+            "webhook_missing_types",
+            "Event types that routes name, and that the provider's webhook of a source with `recover` does not send",
+            self.missing_types.clone(),
         );
     }
 

@@ -65,6 +65,7 @@ impl Telemetry {
         };
         self.silent.remove(&labels);
         self.recovery_failing.remove(&labels);
+        self.missing_types.remove(&labels);
         for outcome in OutcomeLabel::ALL {
             self.deliveries.remove(&DeliveryLabels {
                 tenant: tenant.into(),

@@ -24,7 +24,8 @@ fn populated_telemetry() -> Telemetry {
     telemetry.count_key_match(&source, "secret", 0);
     telemetry.count_reused_id(&source);
     telemetry.set_source_silent(&source, Some(true));
-    telemetry.set_recovery_failing(&source, Some(true));
+    telemetry.set_recovery_failing(&source, true);
+    telemetry.set_missing_types(&source, 1);
     telemetry.count_recovered(&source);
     telemetry.count_account_event(&source, "bound");
     telemetry.record_signature_age(-1500);

@@ -346,8 +346,8 @@ async fn the_onboarding_guide_brings_an_event_of_a_new_tenant_to_the_application
     shell.stop().await;
 }
 
-/// Opens a portal link as a browser would, and returns the portal's list of events.
-async fn portal_events(api: SocketAddr, tenant: &str, link: &str) -> String {
+/// Opens a portal link as a browser would, and returns the page at `path` below the tenant's.
+pub(crate) async fn portal_page(api: SocketAddr, tenant: &str, link: &str, path: &str) -> String {
     let link: serde_json::Value = serde_json::from_str(link).expect("a link");
     let (_, ticket) = link["url"]
         .as_str()
@@ -364,12 +364,12 @@ async fn portal_events(api: SocketAddr, tenant: &str, link: &str) -> String {
     let cookie = sign_in_response.headers["set-cookie"]
         .to_str()
         .expect("a session");
-    let mut list_request = Signed::get(
+    let mut page_request = Signed::get(
         "",
         &[("cookie", cookie.split(';').next().unwrap_or_default())],
     );
-    list_request.target = format!("/console/tenants/{tenant}/events");
-    String::from_utf8_lossy(&Connection::to(api).send(&list_request).await.body).into()
+    page_request.target = format!("/console/tenants/{tenant}{path}");
+    String::from_utf8_lossy(&Connection::to(api).send(&page_request).await.body).into()
 }
 
 #[tokio::test]
@@ -435,7 +435,7 @@ async fn the_guide_to_shared_sources_ends_with_two_customers_in_separate_portals
         .iter()
         .zip([("acme", ">4711<", ">4712<"), ("globex", ">4712<", ">4711<")])
     {
-        let page = portal_events(*api, tenant, link).await;
+        let page = portal_page(*api, tenant, link, "/events").await;
         assert!(page.contains(own) && !page.contains(other), "{page}");
     }
     shell.stop().await;

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use hookgate_control::{
-    Activity, Backlog, Health, LatestResults, ParkedKey, QueueStatus, SilentSource, Tenant,
-    TenantState, Usage,
+    Activity, Backlog, Health, LatestResults, ParkedKey, QueueStatus, RecoveryProblem,
+    SilentSource, Tenant, TenantState, Usage,
 };
 use maud::{Markup, Render, html};
 
@@ -138,13 +138,24 @@ fn silent_item(visit: &Visit, source: &SilentSource) -> Markup {
     attention_item("silent", &name, description, (url, "Open the source"))
 }
 
+fn recovery_item(visit: &Visit, problem: &RecoveryProblem) -> Markup {
+    // The source's page shows the hint.
+    let message = problem.message.lines().next().unwrap_or_default();
+    let description = html! { "Recovery reports: " bdi { (message) } "." };
+    let url = link(Some(&problem.tenant), &format!("/sources/{}", problem.name));
+    let name = visit.source_name(&problem.tenant, &problem.name);
+    attention_item("incomplete", &name, description, (url, "Open the source"))
+}
+
 fn render_attention_list(
     visit: &Visit,
     health: &Result<Health>,
     backlogs: &Result<List<Backlog>>,
     keys: &Result<List<ParkedKey>>,
     silent: &[SilentSource],
+    recovery: &Result<List<RecoveryProblem>>,
 ) -> Markup {
+    let recovery_problems: Vec<_> = recovery.iter().flat_map(|list| &list.items).collect();
     let mut unhealthy_destinations = destinations::merge_health_and_backlogs(health, backlogs);
     unhealthy_destinations
         .retain(|destination| matches!(destination.state(), "failing" | "rate-limited" | "paused"));
@@ -174,14 +185,14 @@ fn render_attention_list(
     html! {
         section.card.attention {
             h2 { "Needs attention" }
-            @if unhealthy_destinations.is_empty() && rejecting_sources.is_empty() && parked_keys.is_empty() && silent.is_empty() {
+            @if unhealthy_destinations.is_empty() && rejecting_sources.is_empty() && parked_keys.is_empty() && silent.is_empty() && recovery_problems.is_empty() {
                 p.muted {
-                    @if health.is_err() || keys.is_err() {
+                    @if health.is_err() || keys.is_err() || recovery.is_err() {
                         "This list is incomplete, for the reason above."
                     } @else if keys.as_ref().is_ok_and(|keys| keys.next.is_some()) {
                         "The search for parked keys has not finished."
                     } @else {
-                        "Nothing. No destination is failing, no key is parked, and no source is rejecting deliveries or silent."
+                        "Nothing. No destination is failing, no key is parked, and no source is rejecting deliveries, silent or known to miss events."
                     }
                 }
             } @else {
@@ -190,9 +201,11 @@ fn render_attention_list(
                     @for key in parked_keys { (key_item(visit, key)) }
                     @for source in rejecting_sources.iter().take(MAX_SHOWN_PROBLEMS) { (source_item(visit, source)) }
                     @for source in silent.iter().take(MAX_SHOWN_PROBLEMS) { (silent_item(visit, source)) }
+                    @for problem in recovery_problems.iter().take(MAX_SHOWN_PROBLEMS) { (recovery_item(visit, problem)) }
                 }
             }
             @if silent.len() > MAX_SHOWN_PROBLEMS { p.muted { "And " (count((silent.len() - MAX_SHOWN_PROBLEMS) as u64, "more silent source")) "." } }
+            @if recovery_problems.len() > MAX_SHOWN_PROBLEMS { p.muted { "Recovery reports " (count((recovery_problems.len() - MAX_SHOWN_PROBLEMS) as u64, "more problem")) "." } }
             @for (_, path, label) in more_links.iter().filter(|(has_more, ..)| *has_more) { a.more href=(visit.link(path)) { (label) } }
         }
     }
@@ -292,6 +305,7 @@ pub(crate) async fn show(visit: Arc<Visit>) -> Result<Reply> {
     let ((activity, health, tenant_usage), (backlogs, keys), control_store_problem) =
         tokio::join!(fetch_history, fetch_parking, control_store_problem);
     let silent = super::silence::silent_sources(&visit).await;
+    let recovery: Result<List<RecoveryProblem>> = visit.get("/recovery-problems").await;
     let has_traffic = |Activity { total, .. }: &Activity| {
         total.accepted + total.duplicate + total.rejected + total.delivered + total.failed > 0
     };
@@ -306,10 +320,10 @@ pub(crate) async fn show(visit: Arc<Visit>) -> Result<Reply> {
                 (notice("warn", &format!("this tenant is {}", tenant.state.name()), Some("its events are not delivered")))
             }
             @if let Some(problem) = queue.as_ref().and_then(|queue| queue.disk_problem.as_ref()) { (notice("bad", problem, None)) }
-            @for problem in control_store_problem.iter().chain(health.as_ref().err()).chain(keys.as_ref().err()) { (problem) }
+            @for problem in control_store_problem.iter().chain(health.as_ref().err()).chain(keys.as_ref().err()).chain(recovery.as_ref().err()) { (problem) }
             @if let Some(tenant_usage) = &tenant_usage { (usage::render_limit_warnings(tenant_usage)) }
             (advice)
-            (render_attention_list(&visit, &health, &backlogs, &keys, &silent))
+            (render_attention_list(&visit, &health, &backlogs, &keys, &silent, &recovery))
             @if let Ok(activity) = &activity { (render_gaps(&activity.gaps)) }
             div.charts {
                 @if let Ok(activity) = &activity { @for chart in &CHARTS { (chart.draw(activity)) } }

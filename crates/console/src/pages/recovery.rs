@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use hookgate_control::{RecoveryRun, RecoveryStatus, Timestamp};
+use hookgate_control::{RecoveryRun, RecoveryStatus, Timestamp, WebhookComparison};
 use maud::{Markup, html};
 use serde_json::json;
 
@@ -25,6 +25,25 @@ fn source_path(visit: &Visit) -> String {
     format!("/sources/{}", encode_path_segment(&visit.object))
 }
 
+fn render_warning(text: &str) -> Markup {
+    match text.split_once("\nhint: ") {
+        Some((message, hint)) => notice("warn", message, Some(hint)),
+        None => notice("warn", text, None),
+    }
+}
+
+fn render_comparison(comparison: &WebhookComparison) -> Markup {
+    html! {
+        div.whole {
+            dt { "Event types" }
+            dd {
+                @if comparison.warnings().next().is_none() { "The latest run found no type that the routes name and the webhook lacks." }
+                @for warning in comparison.warnings() { (render_warning(&warning)) }
+            }
+        }
+    }
+}
+
 fn render_run_details(visit: &Visit, title: &str, run: &RecoveryRun) -> Markup {
     let counts = run.counts;
     html! {
@@ -36,10 +55,7 @@ fn render_run_details(visit: &Visit, title: &str, run: &RecoveryRun) -> Markup {
                 (counts.recovered) @if run.dry_run { " can be recovered, " } @else { " recovered, " }
                 (counts.known) " already here, " (counts.abandoned) " not recoverable."
                 @if let Some(end) = counts.waiting_until { " Waiting for a limit until " (time(end)) " UTC." }
-                @if let Some(error) = &run.error {
-                    @let (message, hint) = error.split_once("\nhint: ").map_or((&**error, None), |(message, hint)| (message, Some(hint)));
-                    (notice("warn", message, hint))
-                }
+                @if let Some(error) = &run.error { (render_warning(error)) }
             }
         }
     }
@@ -55,6 +71,7 @@ pub(super) async fn render_status(visit: &Visit) -> Markup {
             Ok(status) => dl.card.facts {
                 @if let Some(run) = &status.scheduled { (render_run_details(visit, "Latest scheduled run", run)) }
                 @if let Some(run) = &status.requested { (render_run_details(visit, "Latest requested run", run)) }
+                @if let Some(comparison) = &status.comparison { (render_comparison(comparison)) }
                 div.whole { dt { "Turned on" } dd { (time_ago(status.enabled_at, visit.now)) } }
             },
         }

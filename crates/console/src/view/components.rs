@@ -18,7 +18,7 @@ pub(crate) fn badge(state: &str) -> Markup {
             "parked" | "failed" | "failing" | "rejected" | "rejecting" | "replay-failed"
             | "full" => "bad",
             "waiting" | "paused" | "retrying" | "running" | "selecting" | "limited"
-            | "rate-limited" | "silent" => "warn",
+            | "rate-limited" | "silent" | "incomplete" => "warn",
             _ => "plain",
         };
     html! { span class={ "badge " (tone) } { (state) } }

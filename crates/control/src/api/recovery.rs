@@ -6,7 +6,7 @@ use axum::extract::Path;
 use axum::http::StatusCode;
 use axum::response::Response;
 use hookgate_schema::api::Timestamp;
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
@@ -15,12 +15,38 @@ use super::extract::{DryRun, JsonBody};
 use super::reply;
 use super::scoped::Scoped;
 use super::state::ApiState;
-use crate::host::recovery::{RecoveryHostError, RecoveryStatus};
+use crate::host::recovery::{RecoveryHostError, RecoveryProblem, RecoveryStatus};
 use crate::operations::call::Call;
 use crate::problem::{ApiError, ApiResult};
 
 pub(super) fn routes() -> OpenApiRouter<Arc<ApiState>> {
-    OpenApiRouter::new().routes(routes!(get_recovery, start_recovery))
+    OpenApiRouter::new()
+        .routes(routes!(get_recovery, start_recovery))
+        .routes(routes!(list_recovery_problems))
+        .routes(routes!(list_all_recovery_problems))
+}
+
+/// The problems that recovery has found, by source.
+#[derive(Serialize, ToSchema)]
+struct RecoveryProblemList {
+    items: Vec<RecoveryProblem>,
+}
+
+/// Lists a tenant's sources whose scheduled recovery fails, has lost events, or has found that the webhook lacks event types.
+#[utoipa::path(
+    get, path = "/tenants/{tenant}/recovery-problems", tag = "status", params(("tenant" = String, Path)),
+    responses((status = OK, description = "The problems", body = RecoveryProblemList)),
+)]
+async fn list_recovery_problems(tenant: Scoped) -> Response {
+    let host = &tenant.control().host;
+    let items = host.recovery_problems(tenant.scope.tenant_name());
+    reply::json(StatusCode::OK, &RecoveryProblemList { items })
+}
+
+/// Lists the problems that recovery has found with the sources of all tenants.
+#[utoipa::path(get, path = "/recovery-problems", tag = "status", responses((status = OK, description = "The problems", body = RecoveryProblemList)))]
+async fn list_all_recovery_problems(all: Scoped) -> Response {
+    list_recovery_problems(all).await
 }
 
 /// A request to search for missed events.

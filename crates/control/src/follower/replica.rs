@@ -423,6 +423,9 @@ impl Replica {
                     .iter()
                     .all(|skipped| self.host.can_keep(name, skipped))
             });
+        let exists = row.is_some_and(|row| !row.state.is_deleted());
+        self.status
+            .set_routes(name, document.routes.values().filter(|_| exists));
         self.host.apply(TenantChange {
             config: partial_config.unwrap_or_else(|| document.to_config(name)),
             history_retention: document

@@ -15,6 +15,20 @@ pub trait RecoveryHost {
         source: (&str, &str),
         request: Option<(u64, bool)>,
     ) -> Result<RecoveryStatus, RecoveryHostError>;
+
+    /// Returns the problems that recovery has found with the sources of one tenant or of all, by name.
+    fn recovery_problems(&self, tenant: Option<&str>) -> Vec<RecoveryProblem>;
+}
+
+/// The error of a source's latest scheduled run, or the event types that its webhook lacks.
+#[derive(Debug, Clone, Serialize, Deserialize, ToSchema)]
+pub struct RecoveryProblem {
+    /// The tenant's name.
+    pub tenant: String,
+    /// The source's name.
+    pub name: String,
+    /// The problem. A second line starts with `hint:`.
+    pub message: String,
 }
 
 /// The reason why a recovery cannot be read or started.
@@ -37,6 +51,39 @@ pub struct RecoveryStatus {
     pub scheduled: Option<RecoveryRun>,
     /// The current or latest requested run.
     pub requested: Option<RecoveryRun>,
+    /// The latest run's comparison of the provider's webhook with the routes.
+    pub comparison: Option<WebhookComparison>,
+}
+
+/// The result of comparing a provider's webhook with the routes. A disabled webhook is an error of the run instead.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct WebhookComparison {
+    /// Up to 20 patterns of the routes that match no event type which the webhook sends.
+    pub missing_types: Vec<String>,
+    /// The reason why the webhook could not be read. The missing types are then those of an earlier run.
+    pub error: Option<String>,
+}
+
+impl WebhookComparison {
+    /// Describes the missing types, if there are any.
+    pub fn missing_types_warning(&self) -> Option<String> {
+        (!self.missing_types.is_empty()).then(|| {
+            format!(
+                "the webhook does not send these event types, which routes name: {}\n\
+                 hint: select them in the webhook's settings at the provider, or remove them from the routes",
+                self.missing_types.join(", ")
+            )
+        })
+    }
+
+    /// Describes the missing types and the error.
+    pub fn warnings(&self) -> impl Iterator<Item = String> {
+        let error = self
+            .error
+            .as_ref()
+            .map(|error| format!("the webhook cannot be compared with the routes: {error}"));
+        self.missing_types_warning().into_iter().chain(error)
+    }
 }
 
 /// One search for missed events.
@@ -50,7 +97,7 @@ pub struct RecoveryRun {
     pub dry_run: bool,
     /// The time at which it ended.
     pub finished_at: Option<Timestamp>,
-    /// The reason why it has not searched its whole period, or not recovered everything that it found.
+    /// The reason why it has not searched its whole period, or not recovered everything that it found. A disabled webhook is an error too.
     pub error: Option<String>,
     /// Its progress.
     pub counts: RecoveryCounts,

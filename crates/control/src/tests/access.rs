@@ -27,6 +27,8 @@ const ACCESS_RULES: &str = "
     post tenants/{tenant}/sources/{name}/recovery o
     get tenants/{tenant}/silent-sources vo
     get silent-sources v
+    get tenants/{tenant}/recovery-problems vo
+    get recovery-problems v
     get tenants/{tenant}/accounts vo
     get tenants/{tenant}/accounts/{owner}/{source}/{account} vo
     put tenants/{tenant}/accounts/{owner}/{source}/{account}

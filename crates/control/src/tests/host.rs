@@ -153,6 +153,10 @@ impl RecoveryHost for TestHost {
     ) -> Result<RecoveryStatus, RecoveryHostError> {
         Ok(RecoveryStatus::default())
     }
+
+    fn recovery_problems(&self, _: Option<&str>) -> Vec<RecoveryProblem> {
+        Vec::new()
+    }
 }
 
 #[async_trait::async_trait]

@@ -1,9 +1,13 @@
-//! The settings with which a source asks its provider for missed events.
+//! The settings with which a source asks its provider for missed events, and the problems that this has found.
 
-use std::sync::Arc;
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use hookgate_backend::delivery::Name;
 use hookgate_config::secret::SecretValue;
+
+use super::Source;
 
 /// A webhook at a provider.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -69,3 +73,36 @@ impl PartialEq for Recovery {
 }
 
 impl Eq for Recovery {}
+
+/// A tenant, a source, and the id of a task. A source's old task may end after its new one has started.
+type Reporter = (Name, Name, u64);
+
+/// The current problems of the sources that have `recover`.
+#[derive(Default)]
+pub struct RecoveryProblems(Mutex<BTreeMap<Reporter, Vec<String>>>);
+
+impl RecoveryProblems {
+    /// Replaces the problems that a source's task reports.
+    pub fn set(&self, source: &Source, task: u64, problems: Vec<String>) {
+        let reporter = (source.tenant.clone(), source.name.clone(), task);
+        let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        if problems.is_empty() {
+            all.remove(&reporter);
+        } else {
+            all.insert(reporter, problems);
+        }
+    }
+
+    /// Returns the tenant, the source and the message of each problem of one tenant or of all, by name.
+    pub fn list(&self, only: Option<&str>) -> Vec<(Name, Name, String)> {
+        let all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        all.iter()
+            .filter(|((tenant, ..), _)| only.is_none_or(|only| tenant.as_str() == only))
+            .flat_map(|((tenant, source, _), problems)| {
+                problems
+                    .iter()
+                    .map(|problem| (tenant.clone(), source.clone(), problem.clone()))
+            })
+            .collect()
+    }
+}

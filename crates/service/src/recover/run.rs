@@ -25,7 +25,7 @@ const MAX_TRIES: u32 = 5;
 const GAP_TOLERANCE_MS: u64 = 60_000;
 
 /// The reason why a run has stopped. The text is shown to the source's tenant.
-#[derive(Debug, thiserror::Error)]
+#[derive(Debug, Clone, thiserror::Error)]
 #[error("{0}")]
 pub(super) struct RecoveryError(pub String);
 
@@ -41,8 +41,6 @@ pub(super) struct Searched {
     pub unfinished: Option<Unfinished>,
     /// The reason why the missed events cannot be recovered yet.
     pub problem: Option<String>,
-    /// Whether the webhook is disabled at the provider.
-    pub is_disabled: bool,
 }
 
 /// One search for the events that a source has missed from `since` to before `until`, in milliseconds since the Unix epoch.

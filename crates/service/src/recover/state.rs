@@ -1,6 +1,6 @@
 //! The stored state of a source's recovery: its cursor, its lease and its latest runs. Times are milliseconds since the Unix epoch.
 
-use hookgate_control::{RecoveryCounts, RecoveryRun, RecoveryStatus, Timestamp};
+use hookgate_control::{RecoveryCounts, RecoveryRun, RecoveryStatus, Timestamp, WebhookComparison};
 use hookgate_delivery::parking::ParkingError;
 use hookgate_engine::notify::source_records::SourceRecords;
 use hookgate_ingest::tenants::RecoverySettings;
@@ -162,6 +162,16 @@ impl RecoveryState {
         };
     }
 
+    /// Stores a run's comparison. If that has failed, the types that were missing before still count as missing.
+    pub(super) fn set_comparison(&mut self, mut comparison: WebhookComparison) {
+        if let Some(previous) = self.status.comparison.take()
+            && comparison.error.is_some()
+        {
+            comparison.missing_types = previous.missing_types;
+        }
+        self.status.comparison = Some(comparison);
+    }
+
     pub(super) fn add_unfinished(&mut self, unfinished: Option<Unfinished>) {
         self.unfinished = Unfinished::merge(self.unfinished, unfinished);
     }
@@ -190,6 +200,13 @@ mod tests {
         assert_eq!(run(25, None), 20 * HOUR - OVERLAP_MS);
         assert_eq!(run(30, None), 12 * HOUR);
         assert_eq!(run(31, None), 30 * HOUR - OVERLAP_MS);
+    }
+
+    #[test]
+    fn a_state_without_a_comparison_is_read() {
+        let json = r#"{"webhook":"7","status":{"enabled_at":null,"checked_until":null,"scheduled":null,"requested":null}}"#;
+        let state: RecoveryState = serde_json::from_str(json).unwrap();
+        assert_eq!(state.status.comparison, None);
     }
 
     #[test]

@@ -15,15 +15,13 @@ use serde_json::value::RawValue;
 
 use super::provider_api::{ProviderApi, parse};
 use super::run::{RecoveryError, Run, Searched};
+use super::subscription::{Subscription, stripe_sends};
 
 /// The number of types by which Stripe can filter a list.
 const MAX_FILTER_TYPES: usize = 20;
 
-const DISABLED_PROBLEM: &str =
-    "the endpoint is disabled, so Stripe sends it no events\nhint: enable it in Stripe's dashboard";
-
 #[derive(Deserialize)]
-struct Endpoint {
+pub(super) struct Endpoint {
     status: Option<String>,
     /// The version of the webhooks. Without one, they have that of the listed events.
     api_version: Option<String>,
@@ -49,12 +47,28 @@ struct Listed {
 }
 
 impl Endpoint {
+    pub async fn read(
+        api: &mut ProviderApi<'_>,
+        id: &str,
+        run: &Run<'_>,
+    ) -> Result<Self, RecoveryError> {
+        Ok(api.get(run, &format!("v1/webhook_endpoints/{id}")).await?.0)
+    }
+
+    pub fn subscription(&self) -> Subscription {
+        Subscription::of_stripe(self.enabled_events.clone(), self.is_disabled())
+    }
+
+    fn is_disabled(&self) -> bool {
+        self.status.as_deref() == Some("disabled")
+    }
+
     fn has_all_types(&self) -> bool {
         self.enabled_events.iter().any(|kind| kind == "*")
     }
 
     fn subscribes_to(&self, event: &Listed) -> bool {
-        self.has_all_types() || self.enabled_events.contains(&event.kind)
+        stripe_sends(&self.enabled_events, &event.kind)
     }
 
     /// Returns the target of the page that follows the event `after`. Unless it `lists_all`, it has only undelivered events.
@@ -101,17 +115,15 @@ impl From<Listed> for Event {
 /// `was_disabled` says whether an earlier run has seen the endpoint disabled within this run's period.
 pub(super) async fn recover(
     api: &mut ProviderApi<'_>,
-    id: &str,
+    endpoint: &Endpoint,
     run: &Run<'_>,
     was_disabled: bool,
 ) -> Result<Searched, RecoveryError> {
-    let (endpoint, _): (Endpoint, _) = api.get(run, &format!("v1/webhook_endpoints/{id}")).await?;
     if endpoint.application.is_some() {
         return Err("the endpoint receives the events of connected accounts, which Stripe lists only by account".into());
     }
-    let is_disabled = endpoint.status.as_deref() == Some("disabled");
     // A requested run may reach back to a time when another program received the endpoint's events.
-    let lists_all = (is_disabled || was_disabled) && !run.is_requested;
+    let lists_all = (endpoint.is_disabled() || was_disabled) && !run.is_requested;
     let version = endpoint.api_version.as_deref();
     let mut targets = vec![];
     let mut remaining_ids = HashSet::new();
@@ -159,9 +171,5 @@ pub(super) async fn recover(
                 .await?;
         }
     }
-    Ok(Searched {
-        problem: is_disabled.then(|| DISABLED_PROBLEM.into()),
-        is_disabled,
-        unfinished: None,
-    })
+    Ok(Searched::default())
 }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use hookgate_control::{RecoveryRun, Timestamp};
+use hookgate_control::{RecoveryRun, RecoveryStatus, Timestamp, WebhookComparison};
 use hookgate_delivery::parking::ParkingError;
 use hookgate_ingest::pipeline::Gateway;
 use hookgate_ingest::tenants::{ProviderWebhook, Recovery, Source};
@@ -16,9 +16,11 @@ use tokio::time::{sleep, timeout};
 
 use super::github::{self, RequestLog};
 use super::provider_api::ProviderApi;
+use super::routes::RouteReader;
 use super::run::{RecoveryError, Run, Searched};
 use super::state::RecoveryState;
 use super::stripe;
+use super::subscription::Subscription;
 use crate::backends::Backends;
 
 /// The time between two renewals of the lease, each of which also stores the progress.
@@ -33,6 +35,17 @@ const RETRY_DELAY: Duration = Duration::from_secs(10);
 /// The longest time for which a run leaves the newest events to their own deliveries.
 const MAX_LAG: Duration = Duration::from_mins(1);
 
+/// The longest time between two readings of the state, from which this gateway reports the results of the others' runs.
+const MAX_PAUSE: Duration = Duration::from_mins(1);
+
+const STORE_PROBLEM: &str = "nothing is recovered until the parking store can be used";
+
+/// What a run has learned from the provider. Either part can fail without the other.
+struct Findings {
+    searched: Result<Searched, RecoveryError>,
+    subscription: Result<Subscription, RecoveryError>,
+}
+
 pub(super) struct SourceTask {
     gateway: Arc<Gateway<Backends>>,
     store: ParkingHandle,
@@ -41,15 +54,23 @@ pub(super) struct SourceTask {
     name: String,
     recovery: Arc<Recovery>,
     fetch: FetchSettings,
+    routes: RouteReader,
     /// Identifies the task in the lease.
     id: u64,
 }
 
+/// Joins two problems. Only the second may have a hint, which must come last.
+fn join(first: Option<String>, second: Option<String>) -> Option<String> {
+    let problems = first.into_iter().chain(second);
+    problems.reduce(|first, second| format!("{first}; {second}"))
+}
+
 impl Drop for SourceTask {
     fn drop(&mut self) {
+        self.gateway.telemetry.remove_recovery(&self.source.metrics);
         self.gateway
-            .telemetry
-            .set_recovery_failing(&self.source.metrics, None);
+            .recovery_problems
+            .set(&self.source, self.id, Vec::new());
     }
 }
 
@@ -60,6 +81,7 @@ impl SourceTask {
         source: &Arc<Source>,
         recovery: &Arc<Recovery>,
         fetch: FetchSettings,
+        routes: &RouteReader,
     ) -> Self {
         Self {
             gateway: Arc::clone(gateway),
@@ -68,6 +90,7 @@ impl SourceTask {
             name: format!("{}/{}", source.tenant, source.name),
             recovery: Arc::clone(recovery),
             fetch,
+            routes: routes.clone(),
             id: fastrand::u64(..),
         }
     }
@@ -76,10 +99,35 @@ impl SourceTask {
         self.gateway.clock.wall_ms()
     }
 
-    fn report(&self, is_failing: bool) {
-        self.gateway
+    /// Publishes the source's problems, whichever gateway has found them.
+    fn report(&self, status: &RecoveryStatus) {
+        let error = status.scheduled.as_ref().and_then(|run| run.error.clone());
+        let comparison = status.comparison.clone().unwrap_or_default();
+        let Self {
+            gateway, source, ..
+        } = self;
+        gateway
             .telemetry
-            .set_recovery_failing(&self.source.metrics, Some(is_failing));
+            .set_recovery_failing(&source.metrics, error.is_some());
+        gateway
+            .telemetry
+            .set_missing_types(&source.metrics, comparison.missing_types.len());
+        let problems = error.into_iter().chain(comparison.missing_types_warning());
+        gateway
+            .recovery_problems
+            .set(source, self.id, problems.collect());
+    }
+
+    fn report_store_failure(&self) {
+        let Self {
+            gateway, source, ..
+        } = self;
+        gateway
+            .telemetry
+            .set_recovery_failing(&source.metrics, true);
+        gateway
+            .recovery_problems
+            .set(source, self.id, vec![STORE_PROBLEM.into()]);
     }
 
     async fn update<T>(
@@ -93,14 +141,7 @@ impl SourceTask {
             change,
         )
         .await?;
-        self.report(
-            update_result
-                .0
-                .status
-                .scheduled
-                .as_ref()
-                .is_some_and(|run| run.error.is_some()),
-        );
+        self.report(&update_result.0.status);
         Ok(update_result)
     }
 
@@ -113,13 +154,13 @@ impl SourceTask {
         let mut is_first = true;
         loop {
             let pause = Box::pin(self.step(&mut is_first, &mut log)).await.unwrap_or_else(|error| {
-                self.report(true);
+                self.report_store_failure();
                 if let Some(line) = outage.failed("recovery") {
-                    tracing::warn!(target: target::MONITOR, source = self.name, %error, left_out = line.suppressed, "nothing is recovered until the parking store can be used");
+                    tracing::warn!(target: target::MONITOR, source = self.name, %error, left_out = line.suppressed, "{STORE_PROBLEM}");
                 }
                 RETRY_DELAY
             });
-            let _ = timeout(pause, requests.changed()).await;
+            let _ = timeout(pause.min(MAX_PAUSE), requests.changed()).await;
         }
     }
 
@@ -182,7 +223,11 @@ impl SourceTask {
             result = self.search(&run, log, was_disabled) => result,
             lost = self.renew_lease(&run) => return lost.map(|()| LEASE_RENEWAL_INTERVAL),
         };
-        self.finish(&run, stored, result).await?;
+        let findings = result.unwrap_or_else(|error| Findings {
+            searched: Err(error.clone()),
+            subscription: Err(error),
+        });
+        self.finish(&run, stored, findings).await?;
         Ok(Duration::ZERO)
     }
 
@@ -191,19 +236,45 @@ impl SourceTask {
         run: &Run<'_>,
         log: &mut RequestLog,
         was_disabled: bool,
-    ) -> Result<Searched, RecoveryError> {
+    ) -> Result<Findings, RecoveryError> {
         let settings = &self.recovery.settings;
         let mut api = ProviderApi::new(&self.recovery, &self.fetch)?;
-        match &settings.webhook {
-            ProviderWebhook::GitHub(path) => {
-                github::recover(&mut api, path, run, (log, settings.every)).await
-            }
+        let (webhook_path, settings_path) = match &settings.webhook {
+            ProviderWebhook::GitHub(path) => (path.as_str(), path.as_str()),
             ProviderWebhook::GitHubApp(id) => {
                 github::authenticate_as_app(&mut api, id)?;
-                github::recover(&mut api, "app/hook", run, (log, settings.every)).await
+                ("app/hook", "app")
             }
-            ProviderWebhook::Stripe(id) => stripe::recover(&mut api, id, run, was_disabled).await,
+            ProviderWebhook::Stripe(id) => {
+                let endpoint = stripe::Endpoint::read(&mut api, id, run).await?;
+                return Ok(Findings {
+                    searched: stripe::recover(&mut api, &endpoint, run, was_disabled).await,
+                    subscription: Ok(endpoint.subscription()),
+                });
+            }
+        };
+        Ok(Findings {
+            searched: github::recover(&mut api, webhook_path, run, (log, settings.every)).await,
+            subscription: Subscription::read_github(&mut api, settings_path, run).await,
+        })
+    }
+
+    /// Compares the webhook with the current routes, and logs the result.
+    fn compare(&self, subscription: &Result<Subscription, RecoveryError>) -> WebhookComparison {
+        let mut comparison = WebhookComparison::default();
+        match subscription {
+            Ok(subscription) => {
+                let tenants = self.gateway.tenants.load_full();
+                comparison.missing_types =
+                    self.routes
+                        .missing_types(&self.source, subscription, &tenants);
+            }
+            Err(error) => comparison.error = Some(error.to_string()),
         }
+        for warning in comparison.warnings() {
+            tracing::warn!(target: target::MONITOR, source = self.name, warning, "the provider's webhook needs to be checked");
+        }
+        comparison
     }
 
     /// Returns the stored form of a run, unless another task has the lease.
@@ -247,14 +318,22 @@ impl SourceTask {
         &self,
         run: &Run<'_>,
         stored: RecoveryRun,
-        result: Result<Searched, RecoveryError>,
+        Findings {
+            searched,
+            subscription,
+        }: Findings,
     ) -> Result<(), ParkingError> {
         let now = self.now();
         let counts = run.counts();
-        let error = match &result {
+        let comparison = self.compare(&subscription);
+        let disabled_problem = subscription
+            .ok()
+            .and_then(|subscription| subscription.disabled_problem);
+        let error = match &searched {
             Ok(searched) => searched.problem.clone(),
             Err(error) => Some(error.to_string()),
         };
+        let error = join(disabled_problem.map(Into::into), error);
         let loss = run.loss();
         if let Some(error) = error.as_ref().or(loss.as_ref()) {
             tracing::warn!(target: target::MONITOR, source = self.name, error, "missed events cannot be recovered");
@@ -274,20 +353,23 @@ impl SourceTask {
             } else {
                 state.report_loss(loss.clone(), now)
             };
-            // Only the error can have a hint, which must come last.
-            let problems = loss.into_iter().chain(error.clone());
             *self.leased_run_mut(state, run)? = RecoveryRun {
-                error: problems.reduce(|loss, error| format!("{loss}; {error}")),
+                error: join(loss, error.clone()),
                 ..finished.clone()
             };
             state.lease = None;
             if !run.is_requested {
                 state.next_at = now + millis(self.recovery.settings.every);
             }
-            let search_result = result.as_ref().ok()?;
+            state.set_comparison(comparison.clone());
+            // Any run may be the only one that sees this, such as the dry run after which the user enables the webhook.
+            if disabled_problem.is_some() {
+                state.set_disabled(true, now);
+            }
+            let search_result = searched.as_ref().ok()?;
             if !run.is_requested {
                 state.advance_cursor(&finished, run.until);
-                state.set_disabled(search_result.is_disabled, now);
+                state.set_disabled(disabled_problem.is_some(), now);
             }
             state.add_unfinished(search_result.unfinished);
             Some(())

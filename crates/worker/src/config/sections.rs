@@ -133,6 +133,20 @@ impl WorkerSections {
         self.file.has_routing()
     }
 
+    /// Returns the file's routes as they are written, each with its pattern for the tenant.
+    pub fn written_routes(&self) -> impl Iterator<Item = (&str, &Route)> {
+        let global_routes = self.file.routes.iter();
+        let tenant_routes = self.file.tenants.iter().flat_map(|(name, tenant)| {
+            tenant
+                .routes
+                .iter()
+                .map(move |route| (name.as_str(), route))
+        });
+        global_routes
+            .map(|route| (route.tenant.as_deref().unwrap_or("*"), route))
+            .chain(tenant_routes)
+    }
+
     /// Returns `worker.unmatched`.
     pub fn unmatched(&self) -> Unmatched {
         self.file.queue.unmatched

@@ -5,7 +5,8 @@ use std::time::{Duration, Instant};
 
 use clap::Args;
 use hookgate_config::units::Moment;
-use hookgate_control::{RecoveryCounts, RecoveryRun, RecoveryStatus, Timestamp};
+use hookgate_control::{RecoveryCounts, RecoveryRun, RecoveryStatus, Timestamp, WebhookComparison};
+use hookgate_message::escape;
 use hookgate_recovery::restore::count_with_noun;
 use http::Method;
 use serde_json::json;
@@ -63,25 +64,31 @@ impl ApiCommand for RecoverArgs {
         let path = format!("{}/recovery", self.source.path("sources"));
         let request = json!({ "since": Timestamp(self.since.millis), "count_only": self.dry_run });
         let requested = |body| {
-            let run = parse::<RecoveryStatus>(body)?.requested;
+            let status = parse::<RecoveryStatus>(body)?;
+            let run = status.requested.map(|run| (run, status.comparison));
             run.ok_or_else(|| {
                 AdminClientError::other(
                     "the run has ended, because the source's `recover` has changed",
                 )
             })
         };
-        let mut run = requested(client.call(Method::POST, &path, &request)?)?;
+        let (mut run, mut comparison) = requested(client.call(Method::POST, &path, &request)?)?;
         let mut shown_at = Instant::now();
         let runtime = runtime()?;
         while run.finished_at.is_none() {
             runtime.block_on(async { tokio::time::sleep(POLL_INTERVAL).await });
-            run = requested(client.get(&path)?)?;
+            (run, comparison) = requested(client.get(&path)?)?;
             if shown_at.elapsed() >= PROGRESS_INTERVAL && run.finished_at.is_none() {
                 writeln!(err, "so far, {}", summary(&run))?;
                 shown_at = Instant::now();
             }
         }
-        client.print(&json!(run), out, |out| writeln!(out, "{}", summary(&run)))?;
+        let mut document = json!(run);
+        document["comparison"] = json!(comparison);
+        client.print(&document, out, |out| writeln!(out, "{}", summary(&run)))?;
+        for warning in comparison.iter().flat_map(WebhookComparison::warnings) {
+            writeln!(err, "warning: {}", escape::lines(&warning))?;
+        }
         run.error
             .map_or(Ok(()), |error| Err(AdminClientError::other(error)))
     }

@@ -1,7 +1,7 @@
 //! Reads a source's recovery for the management API, and stores its requests.
 
 use async_trait::async_trait;
-use hookgate_control::{RecoveryHost, RecoveryHostError, RecoveryStatus};
+use hookgate_control::{RecoveryHost, RecoveryHostError, RecoveryProblem, RecoveryStatus};
 
 use super::TenantHost;
 use crate::recover::state::RecoveryState;
@@ -41,5 +41,18 @@ impl RecoveryHost for TenantHost {
             gateway.recovery_requests.send_replace(());
         }
         Ok(state.status)
+    }
+
+    fn recovery_problems(&self, tenant: Option<&str>) -> Vec<RecoveryProblem> {
+        let gateway = self.gateway.upgrade();
+        gateway
+            .iter()
+            .flat_map(|gateway| gateway.recovery_problems.list(tenant))
+            .map(|(tenant, name, message)| RecoveryProblem {
+                tenant: tenant.to_string(),
+                name: name.to_string(),
+                message,
+            })
+            .collect()
     }
 }

@@ -1,5 +1,6 @@
 //! Tests the recovery of missed webhooks, against a mock of GitHub and Stripe.
 
+mod comparison;
 mod incomplete;
 mod outage;
 mod provider;

@@ -48,6 +48,51 @@ async fn the_events_of_a_disabled_stripe_endpoint_are_recovered_and_the_run_fail
 }
 
 #[tokio::test]
+async fn the_events_of_an_endpoint_that_only_a_dry_run_has_seen_disabled_are_recovered() {
+    let (application, provider) = (Application::start().await, Provider::start().await);
+    let site = site_for(
+        &application,
+        &source("stripe", &provider, STRIPE_WEBHOOK_CONFIG),
+    );
+    site.edit("every = '1s'", "every = '1d'");
+    let gateway = site.serve().await;
+    until_scheduled(&gateway, "stripe", |_| true).await;
+    provider
+        .records()
+        .endpoint
+        .insert("status".into(), "disabled".into());
+    provider.records().delivered.insert("evt_1".into());
+    provider.add_event("evt_1", "invoice.paid", 0);
+    site.expect(
+        "sources recover acme/stripe --since 1h --dry-run",
+        1,
+        "is disabled",
+    )
+    .await;
+    provider.records().endpoint.clear();
+    gateway.stop().await;
+    site.edit("every = '1d'", "every = '1s'");
+    let _gateway = site.serve().await;
+    application.mock.until_calls(1).await;
+}
+
+#[tokio::test]
+async fn an_endpoint_for_all_events_does_not_get_those_that_must_be_selected() {
+    let provider = Provider::start().await;
+    provider
+        .records()
+        .endpoint
+        .insert("enabled_events".into(), json!(["*"]));
+    let (application, site, _gateway) = start("stripe", STRIPE_WEBHOOK_CONFIG, &provider).await;
+    provider.add_event("evt_1", "issuing_authorization.request", 600);
+    provider.add_event("evt_2", "charge.failed", 600);
+    site.expect("sources recover acme/stripe --since 1h", 0, "1 recovered")
+        .await;
+    application.mock.until_calls(1).await;
+    assert_eq!(ids(&application), ["evt_2"]);
+}
+
+#[tokio::test]
 async fn a_webhook_in_the_endpoints_api_version_is_a_duplicate_of_the_fetched_event() {
     const VERSION: &str = "2020-08-27";
     let provider = Provider::start().await;

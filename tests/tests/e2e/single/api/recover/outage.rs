@@ -30,19 +30,15 @@ async fn retry_some(provider: &Provider, gateway: &Gateway, numbers: std::ops::R
     }
 }
 
-/// Each provider has `count` events.
-async fn recover_after_an_outage(count: usize) {
-    let (application, provider) = (Application::start().await, Provider::start().await);
-    let database = Postgres::shared().database().await.unwrap();
+/// Returns two sites that share a database, and have these sources.
+async fn fleet(database_url: &str, application: &Application, sources: &str) -> [SingleSite; 2] {
     let tables = ["store", "queue"]
         .map(|table| format!("[{table}]\nkind = 'postgres'\ndatabase = 'main'\n"));
     let file = format!(
-        "{}{}[worker]\nvisibility = '3s'\n[parking]\ndatabase = 'main'\n{}{}{}",
-        shared_store_config(&database.url),
+        "{}{}[worker]\nvisibility = '3s'\n[parking]\ndatabase = 'main'\n{}{sources}",
+        shared_store_config(database_url),
         tables.concat(),
-        global_destination_config(&application),
-        source("github", &provider, GITHUB_WEBHOOK_CONFIG),
-        source("stripe", &provider, STRIPE_WEBHOOK_CONFIG)
+        global_destination_config(application),
     );
     let file = file.replace("plugin =", "ordering = 'none'\nplugin =");
     let sites = [(); 2].map(|()| site_with(&file));
@@ -50,6 +46,41 @@ async fn recover_after_an_outage(count: usize) {
         site.write("provider.key", TOKEN);
     }
     sites[0].run("migrate", 0).await;
+    sites
+}
+
+#[tokio::test]
+async fn a_gateway_lists_the_problems_that_another_has_found() {
+    let (application, provider) = (Application::start().await, Provider::start().await);
+    let database = Postgres::shared().database().await.unwrap();
+    let sections = source("github", &provider, GITHUB_WEBHOOK_CONFIG)
+        + "[[routes]]\ntype = 'github.push'\nto = ['archive']\n";
+    let sites = fleet(&database.url, &application, &sections).await;
+    // The second gateway cannot find anything by itself.
+    sites[1].write("provider.key", "revoked");
+    provider.records().settings = Some(json!({ "events": [] }));
+    let metric = r#"hookgate_webhook_missing_types{tenant="acme",source="github"}"#;
+    let first = sites[0].serve().await;
+    first.until_metric(metric, 1).await;
+    first.stop().await;
+    let second = sites[1].serve().await;
+    until("both problems are listed", async || {
+        let list = Client::for_gateway(&second)
+            .get("recovery-problems")
+            .await
+            .to_string();
+        list.contains("github.push") && list.contains("revoked")
+    })
+    .await;
+}
+
+/// Each provider has `count` events.
+async fn recover_after_an_outage(count: usize) {
+    let (application, provider) = (Application::start().await, Provider::start().await);
+    let database = Postgres::shared().database().await.unwrap();
+    let sources = source("github", &provider, GITHUB_WEBHOOK_CONFIG)
+        + &source("stripe", &provider, STRIPE_WEBHOOK_CONFIG);
+    let sites = fleet(&database.url, &application, &sources).await;
     let gateway = sites[0].serve().await;
     for source in ["github", "stripe"] {
         until_scheduled(&gateway, source, |_| true).await;

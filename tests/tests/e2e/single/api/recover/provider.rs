@@ -37,6 +37,8 @@ pub(super) struct Records {
     pub late_event: Option<usize>,
     /// Further fields of Stripe's endpoint.
     pub endpoint: serde_json::Map<String, Value>,
+    /// The settings of GitHub's webhook or app. Without them, reading them is forbidden.
+    pub settings: Option<Value>,
     /// The API to which GitHub redirects the requests for `repos/acme/old`.
     pub redirect: String,
     /// Whether GitHub omits the redeliveries from its list.
@@ -197,7 +199,7 @@ impl Provider {
             .unwrap()
             .strip_prefix("Bearer ")
             .unwrap();
-        let is_valid = if path.starts_with("/app/") {
+        let is_valid = if path.starts_with("/app") {
             is_app_token(token).is_some()
         } else {
             token == TOKEN
@@ -262,6 +264,10 @@ async fn respond(
         method.as_str(),
         &path.split('/').skip(1).collect::<Vec<_>>()[..],
     ) {
+        ("GET", ["hook" | "app"]) => match &provider.records().settings {
+            Some(settings) => settings.to_string().into_response(),
+            None => StatusCode::FORBIDDEN.into_response(),
+        },
         ("GET", ["hook", "deliveries"]) => provider.list_attempts(parameter("cursor")),
         ("GET", ["hook", "deliveries", id]) => format!(
             r#"{{"request":{{"payload":{}}}}}"#,
