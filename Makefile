@@ -173,7 +173,7 @@ endif
 # perf needs frame pointers. Both targets set them, so that they share one build.
 bench-compare bench-stages: export CARGO_BUILD_RUSTFLAGS = -C force-frame-pointers=yes
 
-bench-compare: setup ## Compare the speed of the working tree with a commit: REV=main ROUNDS=5 (two optimized builds)
+bench-compare: setup backends ## Compare the speed of the working tree with a commit: REV=main ROUNDS=5 (two optimized builds)
 	@tests/bench/compare.sh "$(REV)" $(ROUNDS)
 
 bench-stages: setup ## Divide the CPU time per event into stages, and leave perf's samples in target/bench

@@ -325,6 +325,8 @@ pub async fn compare(programs: [&str; 2], rounds: u32) -> Result<()> {
     let [keyed, distinct] = [100, DISTINCT_KEYS].map(|keys| Events::sign(SIGNED_EVENT_COUNT, keys));
     let minimal = programs.map(Server::Minimal);
     let initialized = programs.map(Server::Initialized);
+    let database = Postgres::start("", &[])?;
+    let fleet = programs.map(|program| Server::Postgres(program, &database));
     let mut table = Table::new(
         "work",
         [
@@ -349,6 +351,9 @@ pub async fn compare(programs: [&str; 2], rounds: u32) -> Result<()> {
         ("minimal, 100 keys", minimal, &keyed, Work::Deliver),
         ("minimal, distinct keys", minimal, &distinct, Work::Deliver),
         ("minimal, accepting only", minimal, &distinct, Work::Accept),
+        ("PostgreSQL, 100 keys", fleet, &keyed, Work::Deliver),
+        ("PostgreSQL, distinct keys", fleet, &distinct, Work::Deliver),
+        ("PostgreSQL, accepting only", fleet, &distinct, Work::Accept),
     ] {
         let rate = if work == Work::Accept {
             ACCEPT_RATE_COLUMN

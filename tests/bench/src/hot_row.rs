@@ -52,7 +52,7 @@ async fn install(sql: &Sql, (is_locked, work): (bool, u32)) -> Result<()> {
 async fn run_round(sql: &Sql, [gateway, program]: [&str; 2], totals: &mut Totals) -> Result<()> {
     let queue = Queue::start(gateway, ROUND_EVENTS, ROUND_EVENTS).await?;
     let destination_config = format!(
-        "databases.a.url = '{}'\ndestinations.a = {{ database = 'a', function = 'sell' }}",
+        "databases.a.url = '{}'\ndatabases.a.max_connections = 10\ndestinations.a = {{ database = 'a', function = 'sell' }}",
         sql.url
     );
     let worker = Worker::with_config(program, &queue, &destination_config)?;

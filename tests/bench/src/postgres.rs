@@ -69,7 +69,7 @@ async fn time_worker(
 ) -> Result<Duration> {
     let queue = Queue::start(gateway, ROUND_EVENTS, keys).await?;
     let destination_config = format!(
-        "databases.a.url = '{}'\ndestinations.a.database = 'a'\n{extra_config}",
+        "databases.a.url = '{}'\ndatabases.a.max_connections = 10\ndestinations.a.database = 'a'\n{extra_config}",
         sql.url
     );
     let worker = Worker::with_config(program, &queue, &destination_config)?;

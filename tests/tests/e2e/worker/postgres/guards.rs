@@ -127,6 +127,7 @@ async fn a_version_waits_for_its_predecessor_of_another_key_or_is_parked() {
 #[tokio::test]
 async fn ten_writers_of_one_row_lose_no_update_and_endless_conflicts_park_their_key() {
     let shop = Shop::with_function("sell", "CREATE TABLE stock").await;
+    shop.edit("[databases.shop]", "[databases.shop]\nmax_connections = 10");
     shop.sql
         .query("INSERT INTO stock VALUES ('ticket', 0, 0)")
         .await;
