@@ -25,7 +25,8 @@ use hookgate_postgres::session::{Parameter, Session};
 use hookgate_postgres::{Database, DatabaseSettings, Purpose, RequiredVersion};
 use tokio_postgres::Row;
 
-const TABLES: [&str; 4] = [
+const TABLES: [&str; 5] = [
+    "schema_versions",
     "parked_keys",
     "parked_events",
     "parking_progress",

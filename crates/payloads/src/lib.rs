@@ -3,7 +3,7 @@
 //!
 //! | Area | Contents | Removed |
 //! |---|---|---|
-//! | [`LARGE_PREFIX`] | The bodies of pointer messages | With their messages in the embedded queue, an hour after those in PostgreSQL, or else after the queue's retention |
+//! | [`LARGE_PREFIX`] | The bodies of pointer messages | Soon after their messages in the embedded queue or the database, or else after the queue's retention |
 //! | [`KEPT_PREFIX`] | A copy of such a body for each backlog entry or parked event | With that record |
 //! | [`SPILL_PREFIX`] | Events that have been accepted but not queued yet | Once they are queued |
 //!

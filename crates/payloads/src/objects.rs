@@ -45,9 +45,9 @@ pub trait Objects: Send + Sync {
     /// Deletes an object if it exists. It may return after a power failure.
     async fn delete(&self, key: &str) -> io::Result<()>;
 
-    /// Deletes some of the objects below `prefix` that were last written before a time in milliseconds, and returns whether
-    /// there were any. A store that has another way to remove old objects does nothing.
-    async fn expire_some(&self, _prefix: &str, _written_before: u64) -> io::Result<bool> {
+    /// Deletes some of the large bodies that nothing needs any more, and returns whether there were any. A store that cannot tell
+    /// that by itself does nothing.
+    async fn expire_some(&self) -> io::Result<bool> {
         Ok(false)
     }
 

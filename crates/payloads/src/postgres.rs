@@ -7,6 +7,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use bytes::Bytes;
 use futures_util::TryStreamExt as _;
+use futures_util::future::try_join;
 use hookgate_delivery::outcome::Failure;
 use hookgate_postgres::session::{Parameter, Session};
 use hookgate_postgres::{Database, DatabaseSettings, Purpose, RequiredVersion};
@@ -18,13 +19,13 @@ use crate::objects::{ListedObject, Objects};
 /// The size of a part. A connection's buffers keep the size of its largest statement.
 const PART_BYTES: usize = 256 << 10;
 
-/// The maximum number of objects that one statement lists or expires.
+/// The maximum number of objects that one statement lists.
 const PAGE_SIZE: usize = 1000;
 
-/// Locks the object, so that its writers take turns.
+/// Locks the object, so that its writers take turns. A fetched body stays so, because a duplicate has no message.
 const PUT_OBJECT_SQL: &str = "
-    INSERT INTO {schema}.payload_objects (key, size) VALUES ($1, $2)
-    ON CONFLICT (key) DO UPDATE SET size = $2, written_at = now(), is_fetched = false";
+    INSERT INTO {schema}.payload_objects AS old (key, size) VALUES ($1, $2) ON CONFLICT (key) DO UPDATE
+    SET size = $2, written_at = now(), fetched_at = CASE WHEN old.fetched_at IS NOT NULL THEN now() END";
 
 const DELETE_PARTS_SQL: &str = "DELETE FROM {schema}.payload_parts WHERE key = $1";
 
@@ -46,25 +47,34 @@ const COPY_PARTS_SQL: &str = "
 const LIST_SQL: &str = "
     SELECT key, size FROM {schema}.payload_objects WHERE key > $2 AND key < left($1, -1) || '0' ORDER BY key LIMIT $3";
 
-/// Locking checks the time again, so an object that is being written again stays.
+/// Whether a message may refer to a row of `payload_objects`. A large body is written just before its message, or again later.
+/// All times are the database's, so a gateway's clock does not matter.
+const HAS_MESSAGE_SQL: &str = "(
+    EXISTS (SELECT FROM {schema}.queue_messages WHERE is_dead AND queued_at > 0)
+    OR coalesce(
+        (SELECT to_timestamp(min(queued_at) / 1000.0) FROM {schema}.queue_messages WHERE NOT is_dead AND queued_at > 0)
+            < written_at + interval '10 minutes',
+        false
+    )
+)";
+
+/// The history copies a body just after a worker has fetched it. A body that no worker has fetched may belong to an event that a
+/// worker without this store has parked. Locking checks the times again, so an object that is being written stays.
 const EXPIRE_SQL: &str = "
     DELETE FROM {schema}.payload_objects WHERE key IN (
-        SELECT key FROM {schema}.payload_objects
-        WHERE key > $1 AND key < left($1, -1) || '0' AND written_at < to_timestamp($2 / 1000.0)
+        SELECT key FROM {schema}.payload_objects WHERE key LIKE 'large/%' AND NOT {has_message}
+            AND coalesce(fetched_at + interval '10 minutes', written_at + interval '30 days') < now()
         LIMIT 10 FOR UPDATE SKIP LOCKED
     ) RETURNING true";
 
 const QUEUED_BYTES_SQL: &str = "
     SELECT split_part(key, '/', 2), sum(size)::bigint FROM {schema}.payload_objects
-    WHERE key LIKE 'large/%' AND NOT is_fetched GROUP BY 1";
+    WHERE key LIKE 'large/%' AND fetched_at IS NULL AND {has_message} GROUP BY 1";
 
-/// A large body is written just before its message. The patterns leave out the store's marker.
+/// The patterns leave out the store's marker.
 const HAS_EVENTS_SQL: &str = "
-    SELECT FROM {schema}.payload_objects, CAST(date_part('epoch', written_at) * 1000 AS bigint) written
-    WHERE key LIKE 'spill/%/%' OR key LIKE 'kept/%/%' OR (key LIKE 'large/%' AND EXISTS (
-        SELECT FROM {schema}.queue_messages
-        WHERE NOT is_dead AND queued_at > 0 AND queued_at BETWEEN written AND written + 60000
-    ))
+    SELECT FROM {schema}.payload_objects
+    WHERE key LIKE 'spill/%/%' OR key LIKE 'kept/%/%' OR (key LIKE 'large/%' AND fetched_at IS NULL AND {has_message})
     LIMIT 1";
 
 /// The objects in a database, which is `None` if its secrets are unusable.
@@ -98,7 +108,10 @@ impl PostgresObjects {
     pub async fn check_privileges(&self) -> io::Result<()> {
         let check = async {
             self.database()?
-                .check(&["payload_objects", "payload_parts"], &["commit_durably"])
+                .check(
+                    &["payload_objects", "payload_parts", "schema_versions"],
+                    &["commit_durably"],
+                )
                 .await
         };
         check.await.map_err(io_error)
@@ -112,7 +125,9 @@ impl PostgresObjects {
     async fn read(&self, sql: &str, parameters: &[&dyn Parameter]) -> io::Result<Vec<Row>> {
         let read = async {
             let session = Session::open(self.database()?).await?;
-            let rows = session.rows(sql, parameters).await?;
+            let rows = session
+                .rows(&sql.replace("{has_message}", HAS_MESSAGE_SQL), parameters)
+                .await?;
             session.close(rows)
         };
         read.await.map_err(io_error)
@@ -121,7 +136,9 @@ impl PostgresObjects {
     async fn write(&self, sql: &str, parameters: &[&dyn Parameter]) -> io::Result<Vec<Row>> {
         let write = async {
             let session = Session::begin(self.database()?).await?;
-            let rows = session.rows(sql, parameters).await?;
+            let rows = session
+                .rows(&sql.replace("{has_message}", HAS_MESSAGE_SQL), parameters)
+                .await?;
             session.commit(rows).await
         };
         write.await.map_err(io_error)
@@ -172,8 +189,14 @@ impl PostgresObjects {
 
 /// Makes `key` an object without parts.
 async fn replace_object(session: &Session<'_>, key: &str, size: i64) -> Result<(), Failure> {
-    session.rows(PUT_OBJECT_SQL, &[&key, &size]).await?;
-    session.rows(DELETE_PARTS_SQL, &[&key]).await.map(drop)
+    let parameters: [&dyn Parameter; 2] = [&key, &size];
+    // Both are sent at once, in this order.
+    try_join(
+        session.rows(PUT_OBJECT_SQL, &parameters),
+        session.rows(DELETE_PARTS_SQL, &parameters[..1]),
+    )
+    .await
+    .map(drop)
 }
 
 #[async_trait]
@@ -200,7 +223,7 @@ impl Objects for PostgresObjects {
     }
 
     async fn mark_fetched(&self, key: &str) {
-        let sql = "UPDATE {schema}.payload_objects SET is_fetched = true WHERE key = $1 AND NOT is_fetched";
+        let sql = "UPDATE {schema}.payload_objects SET fetched_at = now() WHERE key = $1";
         let _ = self.write(sql, &[&key]).await;
     }
 
@@ -212,11 +235,8 @@ impl Objects for PostgresObjects {
             .collect())
     }
 
-    async fn expire_some(&self, prefix: &str, written_before: u64) -> io::Result<bool> {
-        Ok(!self
-            .write(EXPIRE_SQL, &[&prefix, &to_i64(written_before)])
-            .await?
-            .is_empty())
+    async fn expire_some(&self) -> io::Result<bool> {
+        Ok(!self.write(EXPIRE_SQL, &[]).await?.is_empty())
     }
 
     async fn list(

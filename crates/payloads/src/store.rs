@@ -15,7 +15,7 @@ use tokio::time::{Instant, timeout};
 
 use crate::directory::Directory;
 use crate::location::PayloadLocation;
-use crate::objects::{LARGE_PREFIX, ListedObject, Objects, is_valid_key, transfer_time};
+use crate::objects::{ListedObject, Objects, is_valid_key, transfer_time};
 use crate::postgres::PostgresObjects;
 use crate::s3::S3Objects;
 
@@ -173,14 +173,13 @@ impl PayloadStore {
             .await
     }
 
-    /// Deletes a database's large bodies that were last written before a time in milliseconds.
-    pub async fn expire_large(&self, written_before: u64) -> Result<(), PayloadError> {
-        let limit = timeout_for(MAX_LARGE_BODY);
+    /// Deletes a database's large bodies that nothing needs any more.
+    pub async fn expire_large(&self) -> Result<(), PayloadError> {
         while self
             .run(
                 "delete",
-                limit,
-                self.objects.expire_some(LARGE_PREFIX, written_before),
+                timeout_for(MAX_LARGE_BODY),
+                self.objects.expire_some(),
             )
             .await?
         {}
@@ -260,7 +259,7 @@ mod tests {
     use tokio::time::sleep;
 
     use super::*;
-    use crate::objects::SPILL_PREFIX;
+    use crate::objects::{LARGE_PREFIX, SPILL_PREFIX};
 
     /// An empty bucket that takes 30 seconds to list the spill.
     struct SlowListing;

@@ -192,7 +192,7 @@ async fn postgres_meets_the_contract() {
 }
 
 #[tokio::test]
-async fn postgres_keeps_all_parts_of_an_object_together_and_expires_only_old_large_bodies() {
+async fn postgres_keeps_all_parts_of_an_object_together_and_expires_only_unused_large_bodies() {
     let (sql, settings) = testing::migrated().await;
     let location = in_database(settings);
     let store = PayloadStore::new(location.clone(), Counter::default());
@@ -210,6 +210,7 @@ async fn postgres_keeps_all_parts_of_an_object_together_and_expires_only_old_lar
     };
     futures_util::future::join_all((0..10).map(replace_and_read)).await;
 
+    store.put("large/t/s/a", body(1)).await.unwrap();
     for n in 0..12 {
         store.put(&format!("large/t/s/{n}"), body(3)).await.unwrap();
     }
@@ -217,12 +218,32 @@ async fn postgres_keeps_all_parts_of_an_object_together_and_expires_only_old_lar
     assert!(!location.has_events_in_database().await);
     assert_eq!(store.copy("large/t/s/0", "kept/x/a").await, Ok(true));
     assert!(location.has_events_in_database().await);
-    sql.query("UPDATE hookgate.payload_objects SET written_at = to_timestamp(1)")
+    for n in 1..12 {
+        store.mark_key_fetched(&format!("large/t/s/{n}")).await;
+    }
+    let remaining_after = async |time: &str| {
+        sql.query(&format!(
+            "UPDATE hookgate.payload_objects SET written_at = written_at - interval '{time}', fetched_at = fetched_at - interval '{time}'"
+        ))
         .await;
+        store.expire_large().await.unwrap();
+        store.list(LARGE_PREFIX).await.unwrap().len()
+    };
+    assert_eq!(remaining_after("9 minutes").await, 13);
+    for (queued_at, is_dead) in [("1", false), ("hookgate.queue_now()", true)] {
+        sql.query(&format!("INSERT INTO hookgate.queue_messages VALUES (1, {queued_at}, 0, 0, {is_dead}, 'g', 't', '')")).await;
+        assert_eq!(remaining_after("1 day").await, 13);
+        assert_eq!(
+            store.queued_bytes().await.unwrap(),
+            [("t".to_owned(), 400_000)]
+        );
+        sql.query("DELETE FROM hookgate.queue_messages").await;
+    }
+    // The two that were never fetched stay, but count for nothing.
+    assert_eq!(remaining_after("1 day").await, 2);
+    assert_eq!(store.queued_bytes().await.unwrap(), []);
     store.put("large/t/s/a", body(1)).await.unwrap();
-    store.expire_large(1000).await.unwrap();
-    assert_eq!(store.list(LARGE_PREFIX).await.unwrap().len(), 13);
-    store.expire_large(1001).await.unwrap();
+    assert_eq!(remaining_after("28 days").await, 1);
     let parts = "SELECT key, count(*) FROM hookgate.payload_parts GROUP BY 1 ORDER BY 1";
     assert_eq!(
         sql.query(parts).await,

@@ -11,7 +11,7 @@ pub enum Purpose {
     Ingest,
     /// Receiving, deleting and parking events. One connection is reserved for this.
     Delivery,
-    /// The history, which may use half of the connections.
+    /// The history, which may use half of the connections, but not all of several unreserved ones.
     History,
     /// The payload store, which may use half of the connections.
     Payloads,
@@ -38,12 +38,13 @@ impl Budget {
     pub fn new(max_connections: usize, has_reservations: bool) -> Self {
         let semaphore = |permits| Arc::new(Semaphore::new(permits));
         let reserved = usize::from(has_reservations && max_connections > 2);
+        let unreserved = max_connections - 2 * reserved;
         let half = (max_connections / 2).max(1);
         Self {
-            unreserved: semaphore(max_connections - 2 * reserved),
+            unreserved: semaphore(unreserved),
             ingest: semaphore(reserved),
             delivery: semaphore(reserved),
-            history: semaphore(half),
+            history: semaphore(half.min(unreserved - 1).max(1)),
             payloads: semaphore(half),
         }
     }
@@ -100,6 +101,10 @@ mod tests {
             [3, 2, 1, 1]
         );
         assert_eq!(shares(7, [Ingest, Delivery, Other]), [6, 1, 0]);
+        assert_eq!(
+            shares(4, [History, Payloads, Delivery, Ingest]),
+            [1, 1, 1, 1]
+        );
         assert_eq!(shares(3, [History, Delivery, Ingest]), [1, 1, 1]);
     }
 

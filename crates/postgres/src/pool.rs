@@ -4,11 +4,12 @@
 //! caller takes whichever is first, a new connection or one that is returned, so a slow login delays nobody while others work.
 
 use std::ops::{Deref, DerefMut};
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, MutexGuard, Once, PoisonError, Weak};
 use std::time::{Duration, Instant};
 
 use hookgate_delivery::outcome::Failure;
-use hookgate_sql::postgres::{PooledClient, runtime};
+use hookgate_sql::postgres::{PooledClient, is_reusable_after, runtime};
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
 use tokio::time::{sleep, timeout};
 use tokio_postgres::Client;
@@ -29,6 +30,8 @@ const BUDGET_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// After a failure to connect, the time for which callers only wait for the connections that are still open.
 const RECONNECT_PAUSE: Duration = Duration::from_secs(1);
+
+const ROLLBACK_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The time after which the kernel stops resending a store's statement, so that it cannot arrive long after its caller gave up.
 const STORE_SEND_TIMEOUT: Duration = Duration::from_secs(2);
@@ -104,18 +107,18 @@ impl Pool {
     }
 
     /// Opens further connections with another URL or password. Only a new password leaves the open ones in use, because the
-    /// server may not accept it yet. Returns whether anything has changed.
-    pub fn reconnect_with(&self, settings: &DatabaseSettings) -> bool {
+    /// server may not accept it yet.
+    pub fn reconnect_with(&self, settings: &DatabaseSettings) {
         let mut state = self.state();
-        let has_changed = !state.connector.settings.connects_like(settings);
-        if has_changed {
-            state.connector = Arc::new(Connector::new(
-                settings.clone(),
-                state.connector.send_timeout,
-            ));
-            state.close_unusable();
-        }
-        has_changed
+        state.connector = Arc::new(Connector::new(
+            settings.clone(),
+            state.connector.send_timeout,
+        ));
+        state.close_unusable();
+    }
+
+    pub fn settings(&self) -> DatabaseSettings {
+        self.state().connector.settings.clone()
     }
 
     pub fn has_connections(&self) -> bool {
@@ -140,7 +143,10 @@ impl Pool {
         };
         Ok(Connection {
             pool: Arc::clone(self),
+            purpose,
             loan: Some((link, permit)),
+            is_retired: AtomicBool::new(false),
+            has_ordinary_error: AtomicBool::new(false),
         })
     }
 
@@ -237,8 +243,11 @@ async fn sweep(pool: Weak<Pool>) {
 /// connection is closed.
 pub struct Connection {
     pool: Arc<Pool>,
+    purpose: Purpose,
     /// `None` only once the connection has been returned.
     loan: Option<(Link, Permit)>,
+    is_retired: AtomicBool,
+    has_ordinary_error: AtomicBool,
 }
 
 impl Connection {
@@ -255,10 +264,18 @@ impl Connection {
     }
 
     pub(crate) fn put_back(mut self) {
-        if let Some((mut link, _permit)) = self.loan.take() {
+        if let Some((mut link, _permit)) = self.loan.take()
+            && !self.is_retired.load(Relaxed)
+        {
             link.used_at = Instant::now();
             self.pool.put_back(link);
         }
+    }
+
+    /// Records a statement's error. After one that says nothing about the server, dropping the connection only rolls it back.
+    pub(crate) fn record_error(&self, error: &tokio_postgres::Error) {
+        self.has_ordinary_error
+            .store(is_reusable_after(error), Relaxed);
     }
 
     pub(crate) fn verified_schema(&mut self) -> &mut Option<(String, i32)> {
@@ -277,6 +294,10 @@ impl PooledClient for Connection {
 
     fn release(self: Box<Self>) {
         self.put_back();
+    }
+
+    fn retire(&self) {
+        self.is_retired.store(true, Relaxed);
     }
 }
 
@@ -304,10 +325,22 @@ impl Drop for Connection {
         let Some((link, permit)) = self.loan.take() else {
             return;
         };
-        // After a failover, the idle connections also still point to the old primary.
-        self.pool.close_idle();
-        // PostgreSQL keeps running a statement, and holding its locks, after the connection is closed.
+        let pool = Arc::clone(&self.pool);
+        let is_reusable = self.has_ordinary_error.load(Relaxed);
+        // After a failover, the idle connections also still point to the old primary. A payload may just have taken too long.
+        if !is_reusable && self.purpose != Purpose::Payloads {
+            pool.close_idle();
+        }
         runtime().spawn(async move {
+            if is_reusable
+                && matches!(
+                    timeout(ROLLBACK_TIMEOUT, link.client.batch_execute("ROLLBACK")).await,
+                    Ok(Ok(()))
+                )
+            {
+                return pool.put_back(link);
+            }
+            // PostgreSQL keeps running a statement, and holding its locks, after the connection is closed.
             let token = link.client.cancel_token();
             let cancel = token.cancel_query(link.connector.tls());
             let _ = timeout(link.connector.settings.connect_timeout, cancel).await;

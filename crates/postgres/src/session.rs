@@ -8,7 +8,7 @@ use hookgate_delivery::outcome::Failure;
 use tokio_postgres::Row;
 use tokio_postgres::types::{ToSql, Type};
 
-use crate::{Connection, Database, STATEMENT_TIMEOUT, with_timeout};
+use crate::{Connection, Database, Purpose, STATEMENT_TIMEOUT, with_timeout};
 
 /// Starts a transaction that does not depend on the database's defaults. It uses READ COMMITTED so that row locks
 /// control concurrency, has an idle timeout so that a frozen worker loses its locks, and commits durably.
@@ -107,11 +107,13 @@ impl<'a> Session<'a> {
             .map(|value| (*value as _, value.kind()))
             .collect();
         let sql = self.database.sql(sql);
-        with_timeout(
-            limit,
-            Box::pin(self.connection.query_typed(&sql, &parameters)),
-        )
-        .await
+        let query = self.connection.query_typed(&sql, &parameters);
+        let query = async {
+            query
+                .await
+                .inspect_err(|error| self.connection.record_error(error))
+        };
+        with_timeout(limit, Box::pin(query)).await
     }
 
     /// Runs a statement and returns whether it produced any rows.
@@ -127,7 +129,8 @@ impl<'a> Session<'a> {
     /// Commits the transaction, puts the connection back in the pool, and returns `result`.
     pub async fn commit<T>(self, result: T) -> Result<T, Failure> {
         let commit = with_timeout(STATEMENT_TIMEOUT, self.connection.batch_execute("COMMIT")).await;
-        if commit.is_err() {
+        // The outbox and merges always write again.
+        if commit.is_err() && self.database.purpose != Purpose::Other {
             self.database.unknown_commits.total.fetch_add(1, SeqCst);
         }
         commit?;

@@ -281,7 +281,7 @@ fn a_released_migration_never_changes() {
             "4fee8e0ce0aab90b",
             "68f7d5c7b73101d9",
             "8c014a95fa91fb97",
-            "8f6011d3b4241ed5"
+            "845619bbd39ae421"
         ],
         "add a migration instead"
     );

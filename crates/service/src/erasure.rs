@@ -9,7 +9,7 @@ use std::time::Duration;
 use hookgate_backend::queue::TenantId;
 use hookgate_ingest::pipeline::Gateway;
 use hookgate_ingest::spill::DAMAGED_SUFFIX;
-use hookgate_payloads::SPILL_PREFIX;
+use hookgate_payloads::{PayloadLocation, SPILL_PREFIX};
 use hookgate_settings::Role;
 use hookgate_telemetry::target;
 use tokio::time::sleep;
@@ -88,7 +88,7 @@ async fn erase(
         }
         let delete_result = store.delete_large(tenant).await;
         // A gateway need not be allowed to delete these in S3, where the lifecycle rule then removes them.
-        if store.location().directory().is_some() {
+        if !matches!(store.location(), PayloadLocation::S3 { .. }) {
             delete_result?;
         }
     }

@@ -8,7 +8,6 @@ use hookgate_backend::inspect::Retention;
 use hookgate_ingest::pipeline::Gateway;
 use hookgate_ingest::tenants::Tenants;
 use hookgate_payloads::{Directory, PayloadLocation, SPILL_PREFIX};
-use hookgate_process::clock::millis;
 use hookgate_settings::problem::KeyPath;
 use hookgate_settings::secret::Environment;
 use hookgate_settings::settings::WorkerQueue;
@@ -22,9 +21,8 @@ use super::unused_bodies::BodyCollector;
 /// The time by which a large body outlives the retention of its message.
 const RETENTION_MARGIN: Duration = Duration::from_hours(24);
 
-/// The time for which a large body stays in the database, whose disk all tenants share, although no older message is queued. The
-/// history copies it meanwhile.
-const DATABASE_MARGIN: Duration = Duration::from_hours(1);
+/// The interval between clean-ups of the database, whose disk also holds the queue.
+const DATABASE_CLEANUP_INTERVAL: Duration = Duration::from_mins(1);
 
 /// The interval between clean-ups of a directory.
 const CLEANUP_INTERVAL: Duration = Duration::from_hours(1);
@@ -55,24 +53,18 @@ pub(super) async fn start(gateway: &Arc<Gateway<Backends>>, settings: &Settings)
             }
         });
     }
-    if let Some(PayloadLocation::Postgres { .. }) = settings.payloads {
-        tasks.spawn(expire_in_database(Arc::clone(gateway)));
+    if let Some(store) = gateway.messages.payloads.clone()
+        && matches!(store.location(), PayloadLocation::Postgres { .. })
+    {
+        tasks.spawn(async move {
+            loop {
+                // The store logs its failures.
+                let _ = store.expire_large().await;
+                tokio::time::sleep(DATABASE_CLEANUP_INTERVAL).await;
+            }
+        });
     }
     tasks
-}
-
-/// Removes the large bodies that are older than every message in the queue. The store logs its own failures.
-async fn expire_in_database(gateway: Arc<Gateway<Backends>>) {
-    while let Some(store) = &gateway.messages.payloads {
-        let earliest_sent_at = gateway
-            .backend
-            .earliest_sent_at(gateway.clock.wall_ms())
-            .await;
-        let _ = store
-            .expire_large(earliest_sent_at.saturating_sub(millis(DATABASE_MARGIN)))
-            .await;
-        tokio::time::sleep(DATABASE_MARGIN / 12).await;
-    }
 }
 
 /// Removes the expired bodies, except those that a message sent since `earliest_sent_at` may refer to.

@@ -247,24 +247,16 @@ impl Settings {
 
     /// Returns the payload store's location, with the secrets of its database if it has one.
     pub fn payload_location(&self, environment: &impl Environment) -> Option<PayloadLocation> {
-        match self.payloads.as_ref()? {
-            PayloadLocation::Postgres { .. } => self.payloads_in_queue_database(environment),
-            location @ (PayloadLocation::Directory(_) | PayloadLocation::S3 { .. }) => {
-                Some(location.clone())
-            }
+        let mut location = self.payloads.clone()?;
+        if let PayloadLocation::Postgres { database, .. } = &mut location {
+            *database = self
+                .worker_queue
+                .database()?
+                .settings(environment)
+                .ok()
+                .map(Box::new);
         }
-    }
-
-    /// Returns the payload store that a queue in PostgreSQL has by default.
-    pub fn payloads_in_queue_database(
-        &self,
-        environment: &impl Environment,
-    ) -> Option<PayloadLocation> {
-        let database = self.worker_queue.database()?;
-        Some(PayloadLocation::Postgres {
-            name: database.name().to_owned(),
-            database: database.settings(environment).ok().map(Box::new),
-        })
+        Some(location)
     }
 
     /// Returns the secret references of all sources.

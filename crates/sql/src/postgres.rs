@@ -50,7 +50,13 @@ pub trait PooledClient: Send + Sync {
 
     /// Returns the connection to its pool. It must have no running statement and no open transaction.
     fn release(self: Box<Self>);
+
+    /// Closes the connection when it is released, although it works.
+    fn retire(&self);
 }
+
+/// A connection's buffers keep the size of its largest statement, so it is not used again after one that exceeds this.
+const MAX_REUSED_BUFFER_BYTES: usize = 8 << 20;
 
 type DriverResult<T> = std::result::Result<T, tokio_postgres::Error>;
 
@@ -135,7 +141,7 @@ async fn run_all(
 }
 
 /// Returns false if the connection has ended, or its server has become a standby.
-fn is_reusable_after(error: &tokio_postgres::Error) -> bool {
+pub fn is_reusable_after(error: &tokio_postgres::Error) -> bool {
     error.as_db_error().is_some_and(|error| {
         error.parsed_severity() == Some(Severity::Error)
             && *error.code() != SqlState::READ_ONLY_SQL_TRANSACTION
@@ -254,7 +260,22 @@ impl PostgresConnection {
     /// Runs statements in order, and returns all of their rows.
     pub fn run(&self, statements: &[(String, Vec<Parameter<'_>>)]) -> Result<Vec<Row>> {
         let rows = self.call(async |client| run_all(client, statements).await)?;
+        self.record_transfer(
+            rows.iter()
+                .map(tokio_postgres::Row::raw_size_bytes)
+                .max()
+                .unwrap_or(0),
+        );
         rows.iter().map(convert_row).collect()
+    }
+
+    /// Records that the transaction has sent or received this many bytes at once.
+    pub fn record_transfer(&self, bytes: usize) {
+        if let Transaction::Open(connection) = &*self.transaction.borrow()
+            && bytes > MAX_REUSED_BUFFER_BYTES
+        {
+            connection.retire();
+        }
     }
 
     /// Returns whether a schema has a table of this name.

@@ -85,14 +85,15 @@ impl Reloadable for RunningWorker {
                 log_fixed_change(section);
             }
         }
-        file.apply_databases();
+        for failure in file.apply_databases() {
+            tracing::error!(target: LOG_TARGET, "{failure}");
+        }
         self.worker.reload(loaded.settings.plan);
         self.worker.history().configure(loaded.settings.history);
         Ok(())
     }
 
     fn rotate(&self, file: &mut ReloadableFile) -> Vec<Problem> {
-        file.apply_databases();
         let Some((plan, problems)) = file.plan() else {
             return Vec::new();
         };
@@ -196,12 +197,14 @@ impl<P: Reloadable> Reload for Reloader<P> {
 
     fn refresh(&self) {
         let mut file = lock(&self.file);
-        if file.refresh_secrets() {
+        let has_new_secrets = file.refresh_secrets();
+        let mut failures = file.apply_databases();
+        if has_new_secrets {
             for problem in self.program.rotate(&mut file) {
                 tracing::error!(target: LOG_TARGET, %problem, hint = problem.hint, "a rotated secret has a problem");
             }
         }
-        let failures = file.failures();
+        failures.extend(file.failures());
         let mut logged_failures = lock(&self.failures);
         for failure in failures
             .iter()

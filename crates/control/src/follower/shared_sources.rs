@@ -38,6 +38,13 @@ impl SharedSources {
                 continue;
             };
             self.unreadable.remove(&name);
+            // The store's index may be unreachable, as after a start from the snapshot.
+            self.bound.extend(
+                document
+                    .iter()
+                    .flat_map(|document| document.accounts.keys())
+                    .cloned(),
+            );
             let sources = document.into_iter().flat_map(|document| document.sources);
             let names = sources.filter_map(|(name, source)| is_shared(&source).then_some(name));
             match names.collect::<BTreeSet<_>>() {

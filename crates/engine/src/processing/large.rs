@@ -151,6 +151,13 @@ impl LargeBodies {
         }))
     }
 
+    /// Lets the store remove the body of a deleted message, also if no destination has fetched it.
+    pub(super) async fn mark_finished(&self, event: &Event) {
+        if let Some(store) = &self.store {
+            store.mark_fetched(&event.message).await;
+        }
+    }
+
     /// Returns whether an event has a kept body that this worker cannot copy. Records must not share one, because the first
     /// delivery deletes it.
     pub(super) fn cannot_copy(&self, event: &Event) -> bool {

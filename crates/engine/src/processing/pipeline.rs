@@ -247,6 +247,9 @@ pub(crate) async fn record_acknowledgement<D: Deliver, P: Parking>(
     outcome: WorkOutcome,
     is_deleted: bool,
 ) {
+    if is_deleted && event.is_large() {
+        Box::pin(work.large.mark_finished(event)).await;
+    }
     let parking = &work.parking;
     let key = event.idempotency_key();
     let result = match &outcome {

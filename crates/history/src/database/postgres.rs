@@ -150,6 +150,18 @@ impl Database for Postgres {
     }
 
     fn write(&mut self, scope: Scope, statements: &[Statement<'_>]) -> Result<()> {
+        let values = statements
+            .iter()
+            .flat_map(|(_, rows)| rows.iter())
+            .flat_map(|row| &row.0);
+        let sizes = values.map(|value| {
+            if let Value::Bytes(bytes) = value {
+                bytes.len()
+            } else {
+                0
+            }
+        });
+        self.connection.record_transfer(sizes.sum());
         let non_empty = statements.iter().filter(|(_, rows)| !rows.is_empty());
         let statements = non_empty.map(|(sql, rows)| self.for_rows(scope, sql, rows));
         convert_scoped_result(

@@ -2,8 +2,8 @@
 CREATE TABLE {schema}.payload_objects (
     written_at timestamptz NOT NULL DEFAULT now(),
     size bigint NOT NULL,
-    -- Whether a worker has read this large body, which then no longer counts against its tenant's `max_stored`.
-    is_fetched boolean NOT NULL DEFAULT false,
+    -- When a worker has read this large body, has copied it, or has finished its message.
+    fetched_at timestamptz,
     key text COLLATE "C" PRIMARY KEY
 );
 

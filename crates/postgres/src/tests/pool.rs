@@ -120,22 +120,57 @@ async fn each_address_of_a_name_has_its_own_timeout() {
 }
 
 #[tokio::test]
-async fn a_new_password_keeps_the_open_connections_and_a_new_url_replaces_them() {
+async fn a_new_password_keeps_the_open_connections_and_a_new_url_to_the_same_data_replaces_them() {
     let [(sql, _), (other, _)] = [migrated().await, migrated().await];
     let first = named(&sql, &sql.url);
     let database = store(&first, Purpose::Ingest);
+    let apply = async |url: &str| {
+        let settings = named(&sql, url);
+        tokio::task::spawn_blocking(move || settings.apply_to_stores())
+            .await
+            .unwrap()
+    };
     let backend = select(&database, "pg_backend_pid()").await.unwrap();
-    assert!(!first.apply_to_stores());
-    assert!(named(&sql, &sql.url.replace('@', ":new@")).apply_to_stores());
-    assert_eq!(select(&database, "pg_backend_pid()").await, Ok(backend));
-
-    assert!(named(&sql, &other.url).apply_to_stores());
-    for database in [database, store(&first, Purpose::Delivery)] {
+    assert_eq!(apply(&sql.url).await, Ok(false));
+    assert_eq!(apply(&sql.url.replace('@', ":new@")).await, Ok(true));
+    for (url, expected) in [
+        (&other.url, "does not lead to the tables"),
+        (&format!("{}typo", sql.url), "does not exist"),
+    ] {
+        let message = apply(url).await.unwrap_err().to_string();
+        assert!(message.contains(expected), "{message}");
+        let database = store(&named(&sql, url), Purpose::Other);
         assert_eq!(
-            select(&database, "current_database()").await.as_ref(),
-            Ok(&other.name)
+            select(&database, "pg_backend_pid()").await.as_ref(),
+            Ok(&backend)
         );
     }
+
+    assert_eq!(
+        apply(&format!("{}?application_name=moved", sql.url)).await,
+        Ok(true)
+    );
+    for database in [database, store(&first, Purpose::Delivery)] {
+        assert_eq!(
+            select(&database, "current_setting('application_name')")
+                .await
+                .unwrap(),
+            "moved"
+        );
+    }
+}
+
+#[tokio::test]
+async fn one_stores_failing_statement_closes_no_connection() {
+    let (sql, mut settings) = migrated().await;
+    (settings.name, settings.max_connections) = (Some(sql.name.clone()), 1);
+    let ingest = store(&settings, Purpose::Ingest);
+    let backend = select(&ingest, "pg_backend_pid()").await.unwrap();
+    let parking = store(&settings, Purpose::Delivery);
+    let session = Session::begin(&parking).await.unwrap();
+    session.rows("SELECT FROM missing", &[]).await.unwrap_err();
+    drop(session);
+    assert_eq!(select(&ingest, "pg_backend_pid()").await, Ok(backend));
 }
 
 #[tokio::test]

@@ -12,6 +12,7 @@ use hookgate_embedded::loss;
 use hookgate_parking::any::ParkingSettings;
 use hookgate_parking::file::layout as parking_file;
 use hookgate_payloads::PayloadLocation;
+use hookgate_postgres::DatabaseSettings;
 use hookgate_postgres_backend::PostgresQueue;
 use hookgate_recovery::store::LocalStore;
 use hookgate_settings::secret::Environment;
@@ -75,7 +76,7 @@ impl fmt::Display for PreviousStore {
             Self::PostgresPayloads(location) => write!(
                 f,
                 "the payload store has changed, but {location} has large or spilled events\n\
-                 hint: remove [payloads] until `hookgate status` shows no queued, spilled, waiting or parked event, or give \
+                 hint: configure that queue without [payloads] until `hookgate status` shows no queued, spilled, waiting or parked event, or give \
                  them up by deleting the rows of the table `payload_objects`"
             ),
         }
@@ -100,6 +101,19 @@ fn candidates(settings: &Settings, names: &[&str], current: Option<&Path>) -> Ve
     directories
 }
 
+/// Returns the database of the parking store or else of the claims, in which the queue may have been.
+fn other_stores_database(
+    settings: &Settings,
+    pair: &StorePair,
+    environment: &impl Environment,
+) -> Option<DatabaseSettings> {
+    match (&pair.parking, &settings.backend.store) {
+        (ParkingSettings::Database(database), _) => Some(database.clone()),
+        (_, StoreSettings::Postgres(database)) => database.settings(environment).ok(),
+        _ => None,
+    }
+}
+
 /// Returns the previous queues. They are the concern of the process that sends to the queue.
 pub(super) async fn queues(
     settings: &Settings,
@@ -118,12 +132,7 @@ pub(super) async fn queues(
     if matches!(settings.worker_queue, WorkerQueue::Postgres(_)) {
         return found;
     }
-    let database = match (&pair.parking, &settings.backend.store) {
-        (ParkingSettings::Database(database), _) => Some(database.clone()),
-        (_, StoreSettings::Postgres(database)) => database.settings(environment).ok(),
-        _ => None,
-    };
-    if let Some(database) = database {
+    if let Some(database) = other_stores_database(settings, pair, environment) {
         let location = database.location();
         let queue = PostgresQueue::new(
             database,
@@ -205,7 +214,11 @@ pub(super) async fn parking_stores(
 }
 
 /// Returns the previous payload stores.
-async fn payload_stores(settings: &Settings, environment: &impl Environment) -> Vec<PreviousStore> {
+async fn payload_stores(
+    settings: &Settings,
+    pair: &StorePair,
+    environment: &impl Environment,
+) -> Vec<PreviousStore> {
     let current = settings
         .payloads
         .as_ref()
@@ -216,11 +229,23 @@ async fn payload_stores(settings: &Settings, environment: &impl Environment) -> 
         .into_iter()
         .map(PreviousStore::Payloads)
         .collect();
-    if !matches!(settings.payloads, Some(PayloadLocation::Postgres { .. }))
-        && let Some(default) = settings.payloads_in_queue_database(environment)
-        && default.has_events_in_database().await
+    if matches!(settings.payloads, Some(PayloadLocation::Postgres { .. })) {
+        return found;
+    }
+    let queue_database = settings
+        .worker_queue
+        .database()
+        .and_then(|database| database.settings(environment).ok());
+    if let Some(database) =
+        queue_database.or_else(|| other_stores_database(settings, pair, environment))
     {
-        found.push(PreviousStore::PostgresPayloads(default.to_string()));
+        let location = PayloadLocation::Postgres {
+            name: database.name.clone().unwrap_or_default(),
+            database: Some(database.into()),
+        };
+        if location.has_events_in_database().await {
+            found.push(PreviousStore::PostgresPayloads(location.to_string()));
+        }
     }
     found
 }
@@ -233,7 +258,7 @@ pub(crate) async fn expect_no_stranded_events(
 ) -> Result<(), IdentityError> {
     let mut found = Box::pin(queues(settings, pair, environment)).await;
     found.extend(Box::pin(parking_stores(settings, pair, environment)).await);
-    found.extend(Box::pin(payload_stores(settings, environment)).await);
+    found.extend(Box::pin(payload_stores(settings, pair, environment)).await);
     let messages: Vec<_> = found.iter().map(ToString::to_string).collect();
     if messages.is_empty() {
         Ok(())

@@ -143,11 +143,16 @@ impl ReloadableFile {
         Some((plan?, problems))
     }
 
-    /// Passes the current URLs and passwords on to the running stores. Loading the file has reported unusable ones.
-    pub fn apply_databases(&self) {
-        if let Some(active) = &self.active {
-            active.apply_databases(&Fetched(&self.secrets));
-        }
+    /// Passes the current URLs and passwords on to the running stores, and describes each that is unusable.
+    pub fn apply_databases(&self) -> Vec<String> {
+        let results =
+            (self.active.iter()).flat_map(|active| active.apply_databases(&Fetched(&self.secrets)));
+        let describe = |name, reason| {
+            format!("the stores keep their former connection to the database `{name}`: {reason}")
+        };
+        results
+            .filter_map(|(name, result)| Some(describe(name, result.err()?)))
+            .collect()
     }
 
     /// Returns the active `[history]` with the current secrets, if it exists and they are usable.

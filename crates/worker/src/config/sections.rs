@@ -289,7 +289,7 @@ impl WorkerSections {
     }
 
     /// Passes the current URL and password of each database on to the running stores that use it. Returns its name, and
-    /// whether they have changed or the reason why they are unusable.
+    /// whether they have changed or the reason why they are unusable. This method blocks.
     pub fn apply_databases(
         &self,
         environment: &dyn Environment,
@@ -302,7 +302,14 @@ impl WorkerSections {
         let apply = |name| {
             let settings =
                 NamedDatabase::find(&self.file, name, &self.directory)?.settings(environment);
-            Some((name, settings.map(|settings| settings.apply_to_stores())))
+            Some((
+                name,
+                settings.and_then(|settings| {
+                    settings
+                        .apply_to_stores()
+                        .map_err(|failure| failure.to_string())
+                }),
+            ))
         };
         names.map(String::as_str).filter_map(apply).collect()
     }

@@ -47,8 +47,10 @@ async fn large_and_spilled_events_pass_through_the_database_and_keep_it_from_bei
         .assert_status(&setup::order("acme/orders", SECRET, "c1", "c", &large), 202)
         .await;
     testing::until(&sql, "SELECT count(*) FROM hookgate.queue_messages", "0").await;
-    sql.query("UPDATE hookgate.payload_objects SET written_at = now() - interval '61 minutes'")
-        .await;
+    sql.query(
+        "UPDATE hookgate.payload_objects SET fetched_at = fetched_at - interval '11 minutes'",
+    )
+    .await;
     let _new_gateway = start_gateway(&site).await;
     testing::until(
         &sql,
@@ -117,7 +119,7 @@ async fn every_store_takes_a_new_password_and_needs_no_more_than_max_connections
 }
 
 #[tokio::test]
-async fn a_large_body_counts_against_max_stored_until_it_is_delivered() {
+async fn a_large_body_counts_against_max_stored_until_its_message_is_finished() {
     let sql = Postgres::shared().database().await.unwrap();
     let application = Application::start().await;
     let tenant =
@@ -140,6 +142,18 @@ async fn a_large_body_counts_against_max_stored_until_it_is_delivered() {
         gateway.status_of(&order).await
     };
     until("the limit applies", async || next_status().await == 429).await;
+    // The event is dropped, so no destination fetches its body.
+    site.write(
+        "hookgate.toml",
+        site.read("hookgate.toml")
+            .replace("to = ['app']", "to = []"),
+    );
     let _worker = start_worker(&site).await;
+    testing::until(
+        &sql,
+        "SELECT count(fetched_at) FROM hookgate.payload_objects",
+        "1",
+    )
+    .await;
     until("the limit is lifted", async || next_status().await == 202).await;
 }
