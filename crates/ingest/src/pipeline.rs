@@ -367,10 +367,7 @@ impl<B: Backend> Gateway<B> {
             if !source.policy.spills {
                 return self.acceptor.join(source, pending, deadline).await;
             }
-            // This leaves time for the write, but is later than a takeover or a send without a claim.
-            let deadline = deadline - source.policy.answer_deadline * 2 / 5;
-            let outcome = self.acceptor.join(source, pending.clone(), deadline).await;
-            if !outcome.can_spill() {
+            if let Some(outcome) = self.queue_before_spill(source, &pending).await {
                 return outcome;
             }
             pending.flags.possible_duplicate |= source.policy.claim_outage != ClaimOutage::Reject;

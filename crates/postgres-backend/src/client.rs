@@ -94,7 +94,7 @@ impl Client {
         if !self.is_default_strict.load(Relaxed) {
             match connection.query_typed(sql, parameters).await {
                 Err(error) if is_due_to_isolation(&error) => {
-                    self.is_default_strict.store(true, Relaxed)
+                    self.is_default_strict.store(true, Relaxed);
                 }
                 result => return result,
             }

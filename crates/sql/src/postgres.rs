@@ -191,7 +191,7 @@ impl PostgresConnection {
         match &result {
             Err(error) if !is_reusable_after(error) => drop(connection),
             Ok(_) if is_in_transaction => {
-                *self.transaction.borrow_mut() = Transaction::Open(connection)
+                *self.transaction.borrow_mut() = Transaction::Open(connection);
             }
             Err(_) if is_in_transaction => self.release_after_rollback(connection),
             Ok(_) | Err(_) => connection.release(),

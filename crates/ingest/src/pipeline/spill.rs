@@ -10,21 +10,29 @@ mod undecided;
 
 use std::collections::HashMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use hookgate_backend::delivery::Name;
 use hookgate_backend::{Backend, failpoint};
+use hookgate_payloads::{PayloadLocation, PayloadStore};
 use hookgate_telemetry::target;
+use tokio::time::timeout_at;
 
 use super::event::PendingEvent;
 use super::large::CopyBudget;
 use super::offload::run_blocking;
+use super::timing::Backoff;
 use super::{Gateway, MessageBuilder};
 use crate::outcome::Outcome;
 use crate::spill::{SpillEntry, SpillIndex, SpillStatus, key_digest};
 use crate::storage::StorageLedger;
+use crate::tenants::Source;
 
 /// The `Retry-After` for a tenant whose spill is full, in seconds.
 const RETRY_AFTER_SECONDS: std::ops::RangeInclusive<u64> = 30..=90;
+
+/// The pause before an event is offered again to a database that has failed.
+const FIRST_RETRY_DELAY: Duration = Duration::from_millis(100);
 
 /// The events that wait in the payload store.
 #[derive(Default)]
@@ -97,6 +105,44 @@ impl<B: Backend> Gateway<B> {
         self.spill.index.bytes_by_tenant()
     }
 
+    /// Tries to queue an event of a source that spills. Returns `None` if it must be spilled.
+    pub(super) async fn queue_before_spill(
+        &self,
+        source: &Source,
+        pending: &PendingEvent,
+    ) -> Option<Outcome> {
+        let location = self
+            .messages
+            .payloads
+            .as_deref()
+            .map(PayloadStore::location);
+        if self.backend.atomic().is_none()
+            || !matches!(location, Some(PayloadLocation::Postgres { .. }))
+        {
+            // This leaves time for the write, but is later than a takeover or a send without a claim.
+            let deadline = pending.deadline - source.policy.answer_deadline * 2 / 5;
+            let outcome = self.acceptor.join(source, pending.clone(), deadline).await;
+            return (!outcome.can_spill()).then_some(outcome);
+        }
+        // A database that could take the spill can take the event itself, which then keeps its order across gateways.
+        let mut backoff = Backoff::new(FIRST_RETRY_DELAY);
+        loop {
+            let outcome = self
+                .acceptor
+                .join(source, pending.clone(), pending.deadline)
+                .await;
+            if matches!(outcome, Outcome::Overloaded { .. }) {
+                return None;
+            }
+            if !outcome.can_spill() {
+                return Some(outcome);
+            }
+            if timeout_at(pending.deadline, backoff.wait()).await.is_err() {
+                return Some(self.reject_unspilled(pending, outcome));
+            }
+        }
+    }
+
     /// An event that `is_blocked` has not tried the queue. It does so if it cannot be spilled and its group's order allows it.
     pub(super) async fn spill(self: Arc<Self>, pending: PendingEvent, is_blocked: bool) -> Outcome {
         let source = &pending.source;
@@ -123,12 +169,21 @@ impl<B: Backend> Gateway<B> {
                 return outcome;
             }
         }
+        self.reject_unspilled(&pending, error)
+    }
+
+    /// Counts and records an event that is neither queued nor spilled.
+    fn reject_unspilled(&self, pending: &PendingEvent, error: Outcome) -> Outcome {
         self.telemetry.payloads.rejected.inc();
         if let Outcome::Overloaded { limit, .. } = &error {
             self.telemetry
                 .count_limited(pending.tenant().as_str(), limit.name());
         }
-        self.log
-            .record_spill_failure(source, &pending.delivery, self.log.label(&pending), error)
+        self.log.record_spill_failure(
+            &pending.source,
+            &pending.delivery,
+            self.log.label(pending),
+            error,
+        )
     }
 }

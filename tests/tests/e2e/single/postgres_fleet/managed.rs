@@ -145,8 +145,10 @@ async fn a_large_body_counts_against_max_stored_until_its_message_is_finished() 
     // The event is dropped, so no destination fetches its body.
     site.write(
         "hookgate.toml",
-        site.read("hookgate.toml")
-            .replace("to = ['app']", "to = []"),
+        site.read("hookgate.toml").replace(
+            "to = ['app']",
+            "to = []\n[[tenants.acme.routes]]\ntype = 'hookgate.*'\nto = ['app']",
+        ),
     );
     let _worker = start_worker(&site).await;
     testing::until(
@@ -156,4 +158,27 @@ async fn a_large_body_counts_against_max_stored_until_its_message_is_finished() 
     )
     .await;
     until("the limit is lifted", async || next_status().await == 202).await;
+}
+
+#[tokio::test]
+async fn after_a_brief_failure_an_event_is_queued_instead_of_spilled_into_the_same_database() {
+    let sql = Postgres::shared().database().await.unwrap();
+    let tenant = Application::start().await.tenant("acme", "");
+    let site = migrated_site(
+        &sql.url,
+        "",
+        &tenant.replacen("\nplugin", "\noverload = 'spill'\nplugin", 1),
+    )
+    .await;
+    sql.query(
+        "CREATE SEQUENCE attempts;
+         CREATE FUNCTION fail_twice() RETURNS trigger LANGUAGE plpgsql AS $$
+             BEGIN IF nextval('attempts') <= 2 THEN PERFORM pg_terminate_backend(pg_backend_pid()); END IF; RETURN NEW; END $$;
+         CREATE TRIGGER fail_twice BEFORE INSERT ON hookgate.queue_messages FOR EACH ROW EXECUTE FUNCTION fail_twice()",
+    )
+    .await;
+    let gateway = start_gateway(&site).await;
+    send(&gateway, "acme", "a1").await;
+    let counts = "SELECT (SELECT count(*) FROM hookgate.queue_messages), (SELECT count(*) FROM hookgate.payload_objects)";
+    assert_eq!(sql.query(counts).await, "1|0");
 }
