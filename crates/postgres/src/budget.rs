@@ -44,7 +44,7 @@ impl Budget {
             unreserved: semaphore(unreserved),
             ingest: semaphore(reserved),
             delivery: semaphore(reserved),
-            history: semaphore(half.min(unreserved - 1).max(1)),
+            history: semaphore(half.min(unreserved.saturating_sub(1)).max(1)),
             payloads: semaphore(half),
         }
     }

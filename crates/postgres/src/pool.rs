@@ -9,7 +9,8 @@ use std::sync::{Arc, Mutex, MutexGuard, Once, PoisonError, Weak};
 use std::time::{Duration, Instant};
 
 use hookgate_delivery::outcome::Failure;
-use hookgate_sql::postgres::{PooledClient, is_reusable_after, runtime};
+use hookgate_sql::PooledClient;
+use hookgate_sql::postgres::{is_reusable_after, runtime};
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
 use tokio::time::{sleep, timeout};
 use tokio_postgres::Client;

@@ -10,7 +10,7 @@ pub mod sqlite;
 mod value;
 
 pub use error::SqlError;
-pub use location::{Connect, Connecting, Location};
+pub use location::{Connect, Connecting, Location, PooledClient};
 pub use value::{Row, Value};
 
 /// Replaces each `{placeholder}` in a statement with the result of `replacement`.

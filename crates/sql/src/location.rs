@@ -5,7 +5,19 @@ use std::path::{Path, PathBuf};
 use std::pin::Pin;
 use std::sync::Arc;
 
-use crate::postgres::PooledClient;
+use tokio_postgres::Client;
+
+/// A borrowed connection. Dropping it closes the connection.
+pub trait PooledClient: Send + Sync {
+    /// Returns the driver's client.
+    fn client(&self) -> &Client;
+
+    /// Returns the connection to its pool. It must have no running statement and no open transaction.
+    fn release(self: Box<Self>);
+
+    /// Closes the connection when it is released, although it works.
+    fn retire(&self);
+}
 
 /// Borrows a connection from a pool.
 pub type Connect = Arc<dyn Fn() -> Connecting + Send + Sync>;

@@ -14,7 +14,7 @@ use tokio_postgres::error::{Severity, SqlState};
 use tokio_postgres::types::{ToSql, Type};
 
 use crate::error::{Result, SqlError};
-use crate::location::Connect;
+use crate::location::{Connect, PooledClient};
 use crate::value::{Row, Value};
 
 /// Returns a row for each table that `pg_restore` has not finished, because it adds the primary keys after the data. The
@@ -41,18 +41,6 @@ pub fn runtime() -> &'static Runtime {
         runtime.expect("the threads for PostgreSQL's connections can be started")
     });
     &RUNTIME
-}
-
-/// A borrowed connection. Dropping it closes the connection.
-pub trait PooledClient: Send + Sync {
-    /// Returns the driver's client.
-    fn client(&self) -> &Client;
-
-    /// Returns the connection to its pool. It must have no running statement and no open transaction.
-    fn release(self: Box<Self>);
-
-    /// Closes the connection when it is released, although it works.
-    fn retire(&self);
 }
 
 /// A connection's buffers keep the size of its largest statement, so it is not used again after one that exceeds this.

@@ -20,6 +20,8 @@ use crate::telemetry::Telemetry;
 /// A worker's access to the payload store. The default is for a worker that has none.
 pub struct LargeBodies {
     store: Option<Arc<dyn BodyStore>>,
+    /// Whether the store must be told of every finished message, because it cannot find the bodies that were never fetched.
+    pub marks_finished: bool,
     /// The copies that belong to stored events.
     pub(super) kept_bodies: Option<Arc<KeptBodies>>,
     /// It is separate from the limit on received messages, so that small events do not wait.
@@ -63,6 +65,7 @@ impl Default for LargeBodies {
     fn default() -> Self {
         Self {
             store: None,
+            marks_finished: false,
             kept_bodies: None,
             memory: FairBudget::new(0, 0, Excess::Bounded),
             fetched: WeakMap::default(),
@@ -82,6 +85,7 @@ impl LargeBodies {
         Self {
             kept_bodies: Some(KeptBodies::new(Arc::clone(&store), parking)),
             store: Some(store),
+            marks_finished: false,
             memory: FairBudget::new(max_bytes as usize, usize::MAX, Excess::Bounded),
             fetched: WeakMap::default(),
             max_bytes,
@@ -153,7 +157,7 @@ impl LargeBodies {
 
     /// Lets the store remove the body of a deleted message, also if no destination has fetched it.
     pub(super) async fn mark_finished(&self, event: &Event) {
-        if let Some(store) = &self.store {
+        if let Some(store) = self.store.as_ref().filter(|_| self.marks_finished) {
             store.mark_fetched(&event.message).await;
         }
     }

@@ -18,7 +18,7 @@ use hookgate_engine::telemetry::Telemetry;
 use hookgate_history::{Recorder, RecorderMetrics};
 use hookgate_parking::any::{AnyParking, ParkingSettings};
 use hookgate_parking::file::layout::ADMIN_FILE;
-use hookgate_payloads::PayloadStore;
+use hookgate_payloads::{PayloadLocation, PayloadStore};
 use hookgate_process::clock::SystemClock;
 use hookgate_schema::LimitScope;
 use hookgate_worker_aws::queue_limits;
@@ -78,7 +78,9 @@ impl<D: Deliver> WorkerInstance<D> {
         processor.share_rates(plan.limit_scope == LimitScope::Fleet);
         if let Some(store) = payloads.clone() {
             let parking = processor.parking.backlog_store();
+            let is_in_database = matches!(store.location(), PayloadLocation::Postgres { .. });
             processor.large = LargeBodies::new(store, parking, plan.limits.max_bytes);
+            processor.large.marks_finished = is_in_database;
         }
         Ok(Self {
             work: Arc::new(processor),

@@ -356,7 +356,8 @@ fn a_database_config_error_is_reported_once_without_the_password() {
 fn a_database_url_is_read_from_a_file_however_an_editor_saved_it() {
     let text = DATABASE_CONFIG.replace("postgres://shop@localhost/shop", "file:url")
         + "[parking]\ndatabase = 'shop'";
-    let expected = DatabaseSettings::from_url("postgres://u:p@h/a").unwrap();
+    let mut expected = DatabaseSettings::from_url("postgres://u:p@h/a").unwrap();
+    expected.name = Some("shop".into());
     let load_result = load_text(&text, &[("url", "\u{feff}postgres://u:p@h/a \r\n\r\n")]);
     assert_eq!(
         load_result.unwrap().settings.parking,
