@@ -146,7 +146,10 @@ pub trait Host:
     fn report_reading(&self, _started_at: Option<Duration>) {}
 
     /// Replaces the names of the shared sources of the API's tenants. The call precedes the changes that have caused it.
-    fn set_shared_sources(&self, _names: BTreeSet<String>) {}
+    /// Returns whether all tenants must be built again.
+    fn set_shared_sources(&self, _names: &BTreeSet<String>) -> bool {
+        false
+    }
 
     /// Replaces the tenants that could not be applied, with the accounts that the store gives them.
     fn set_unapplied_tenants(&self, _tenants: &BTreeMap<String, BoundAccounts>) {}

@@ -9,6 +9,7 @@ pub(crate) mod identity;
 pub(crate) mod parking_records;
 pub(crate) mod plugins;
 pub(crate) mod sessions;
+mod shared_sources;
 pub(crate) mod tenants;
 pub(crate) mod tokens;
 
@@ -22,17 +23,18 @@ use crate::error::{ControlError, ControlLoss, Result};
 use database::Database;
 
 /// The statements that create each version of the schema from the one before.
-const MIGRATIONS: [&str; 6] = [
+const MIGRATIONS: [&str; 7] = [
     include_str!("store/schema.sql"),
     include_str!("store/plugins.sql"),
     include_str!("store/sessions.sql"),
     include_str!("store/identity.sql"),
     include_str!("store/parking_ids.sql"),
     include_str!("store/tenant_format.sql"),
+    include_str!("store/shared_sources.sql"),
 ];
 
 /// The schema version of this release.
-const SCHEMA_VERSION: i64 = 6;
+const SCHEMA_VERSION: i64 = 7;
 
 /// The name of an embedded store's file.
 const FILE_NAME: &str = "control.sqlite";

@@ -9,6 +9,7 @@ use hookgate_config::document::Document;
 use hookgate_config::problem::KeyPath;
 use hookgate_config::watch::read_regular;
 use hookgate_control::{ControlSettings, Location, RouteCoverage, TenantConfig};
+use hookgate_ingest::tenants::Source;
 use hookgate_worker::hosted::preview::{Audience, Previewer};
 use hookgate_worker::hosted::{KeptParts, SourceRules, TenantPlan, tables};
 
@@ -17,6 +18,7 @@ use super::aws_environment::AwsEnvironment;
 use super::problem::{Problem, Problems};
 use super::secret::{Environment, ProcessEnvironment};
 use super::settings::{Settings, SourceSettings};
+use super::sources::unavailable_source;
 use super::worker::ReceivedSource;
 use super::{Config, LoadedConfig, validate, worker};
 
@@ -56,26 +58,21 @@ pub struct ApiTenant {
 }
 
 impl ApiTenant {
-    /// Adds an error for each source that a tenant token could name like a shared source, if other programs consume the
-    /// queue. They do not know which sources are shared, so their routes would match both.
-    pub fn reject_namesakes_without_worker(&mut self, settings: &Settings) {
-        let is_rejected = |source: &&SourceSettings| {
-            !settings.worker.sections.delivers()
-                && self.source_rules.is_namesake(source.name.as_str())
-        };
-        for source in self.sources.iter().filter(is_rejected) {
-            let path = KeyPath::new(&[
-                "tenants",
-                source.tenant.as_str(),
-                "sources",
-                source.name.as_str(),
-            ]);
+    /// Makes each source unavailable that a tenant token could name like a shared source, if other programs consume the queue.
+    /// They do not know which sources are shared, so their routes would match both.
+    pub fn reject_namesakes_without_worker(&mut self, sources: &mut [Source], settings: &Settings) {
+        for source in sources {
+            let (tenant, name) = source.names();
+            if settings.worker.sections.delivers() || !self.source_rules.is_namesake(name) {
+                continue;
+            }
             let message = format!(
-                "a shared source is also named `{}`, and the queue's consumers could mistake this source for it",
-                source.name
+                "a shared source is also named `{name}`, and the queue's consumers could mistake this source for it"
             );
-            self.problems
-                .add(Problem::error(path, message).hint("choose another name"));
+            let path = KeyPath::new(&["tenants", tenant, "sources", name]);
+            let problem = Problem::error(path, message).hint("choose another name");
+            source.state = Err(unavailable_source([&problem]));
+            self.problems.add(problem);
         }
     }
 }

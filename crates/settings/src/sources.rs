@@ -253,7 +253,9 @@ fn parking_store_problems(source: &SourceSettings, settings: &Settings) -> Vec<P
     problems.map(|problem| problem.hint(hint)).collect()
 }
 
-fn unavailable_source<'a>(errors: impl IntoIterator<Item = &'a Problem>) -> UnavailableSource {
+pub(crate) fn unavailable_source<'a>(
+    errors: impl IntoIterator<Item = &'a Problem>,
+) -> UnavailableSource {
     let reason = |error: &Problem| match &error.hint {
         Some(hint) if hint.starts_with("did you mean") => {
             format!("{error} ({})", hint.lines().next().unwrap_or_default())

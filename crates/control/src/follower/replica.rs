@@ -172,11 +172,10 @@ impl Replica {
             changed_tenants.extend(self.expiries.pop_first().map(|(_, name)| name));
         }
         let row = |name: &str| self.rows.get(name);
-        if let Some(names) = self
-            .shared_sources
-            .update(row, &self.settings, self.store.as_ref())
+        if (self.shared_sources).update(row, &self.settings, self.store.as_ref())
+            && self.host.set_shared_sources(&self.shared_sources.names)
         {
-            self.host.set_shared_sources(names);
+            self.pending.extend(self.rows.keys().cloned());
         }
         for name in changed_tenants {
             let is_outdated = self.pending.remove(&name);
@@ -194,6 +193,12 @@ impl Replica {
             .fetch_or(self.error.is_none() || !self.rows.is_empty(), SeqCst);
         let is_complete = self.error.is_none() && self.report_unapplied().is_ok();
         self.host.report_reading(is_complete.then_some(started_at));
+        if let Some(store) = &self.store
+            && let Err(error) = self.shared_sources.record(store, now)
+        {
+            tracing::warn!(target: LOG_TARGET, %error, "the names of the shared sources cannot be recorded");
+            self.store = None;
+        }
         self.error.is_none()
     }
 

@@ -199,6 +199,12 @@ impl TenantDocument {
         self.sources.get(source).is_some_and(is_shared)
     }
 
+    /// Returns the names of the shared sources.
+    pub(crate) fn shared_sources(&self) -> BTreeSet<String> {
+        let sources = self.sources.iter().filter(|(_, source)| is_shared(source));
+        sources.map(|(name, _)| name.clone()).collect()
+    }
+
     /// Returns each account with its source, in order.
     pub fn all_accounts(&self) -> impl Iterator<Item = (&str, &str)> {
         self.accounts.iter().flat_map(|(source, accounts)| {

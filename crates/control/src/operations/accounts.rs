@@ -339,6 +339,29 @@ impl Control {
         config
     }
 
+    /// Fails if a change shares a source whose name another tenant uses, and the file has no worker. That tenant's source would
+    /// become unavailable.
+    pub(super) fn check_new_shared_names(
+        &self,
+        owner: &str,
+        before: &TenantDocument,
+        after: &TenantDocument,
+    ) -> ApiResult<()> {
+        let names = &after.shared_sources() - &before.shared_sources();
+        if names.is_empty() || self.host.queues(owner).has_worker {
+            return Ok(());
+        }
+        let settings = self.host.settings();
+        let sources = self.with_store(|store| store.changeable_sources(&settings.keys, &names))?;
+        let own_prefix = format!("{owner}/");
+        match sources.iter().find(|name| !name.starts_with(&own_prefix)) {
+            Some(source) => Err(ApiError::conflict(format!(
+                "the queue's consumers could mistake `{source}` for this shared source\nhint: choose another name"
+            ))),
+            None => Ok(()),
+        }
+    }
+
     /// Returns a warning for each source with bound accounts that a change to its owner stops sharing.
     pub(super) fn unshared_sources(
         &self,

@@ -309,6 +309,7 @@ impl Control {
             if concerns_routes {
                 outcome.warnings.extend(self.routing_of(name, &document).warnings);
             }
+            self.check_new_shared_names(name, &old_document, &document)?;
             outcome.warnings.extend(self.unshared_sources(name, &old_document, &document)?);
             Ok((outcome, (document != old_document).then_some(audit)))
         })

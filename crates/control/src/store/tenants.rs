@@ -3,7 +3,7 @@
 //! Writes are serialized, so versions become visible in order. A version is the time of the change, or the next free
 //! number. A store that is restored from a backup therefore does not reuse versions, and its checksum gives it away.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use hookgate_schema::SourceSettings;
 use hookgate_sql::{Row, row};
@@ -23,12 +23,15 @@ use crate::model::{migration, to_json};
 /// The schema version that adds the column `format`.
 const FORMAT_SINCE_VERSION: i64 = 6;
 
+/// The schema version that adds the column `shared_sources`.
+const SHARED_SOURCES_SINCE_VERSION: i64 = 7;
+
 /// The field of an audit record that shows that a new tenant has taken over from a tenant of the file.
 pub(crate) const INHERIT_FIELD: &str = "inherit";
 
 const UPSERT_SQL: &str = "
-    INSERT INTO {tenants} VALUES ($1, $2, $3, $4, $5, $6, $7, $8) ON CONFLICT (name) DO UPDATE
-    SET version = $2, state = $3, updated_at = $4, reserved_until = $5, key_id = $6, document = $7, format = $8";
+    INSERT INTO {tenants} VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9) ON CONFLICT (name) DO UPDATE
+    SET version = $2, state = $3, updated_at = $4, reserved_until = $5, key_id = $6, document = $7, format = $8, shared_sources = $9";
 
 /// A summary of all tenants, which changes with each of them.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -67,6 +70,8 @@ pub(crate) struct TenantRow {
     pub document: Vec<u8>,
     /// The format of the document.
     pub format: i64,
+    /// The names of the document's shared sources, which need no key to be read.
+    pub shared_sources: BTreeSet<String>,
     /// The display name to store together with this row. An empty one removes it. Reading a row does not set this field.
     pub new_display_name: Option<String>,
     /// The changes to the index of accounts, which are stored likewise.
@@ -93,6 +98,7 @@ impl TenantRow {
             key_id: String::new(),
             document: Vec::new(),
             format: migration::FORMAT,
+            shared_sources: BTreeSet::new(),
             new_display_name: None,
             account_changes: AccountChanges::default(),
         }
@@ -107,7 +113,8 @@ impl TenantRow {
             reserved_until: row.unsigned(4)?,
             key_id: row.text(5)?.to_owned(),
             format: row.int(6)?,
-            document: row.bytes(7).unwrap_or_default().to_vec(),
+            shared_sources: row.text(7)?.split_whitespace().map(Into::into).collect(),
+            document: row.bytes(8).unwrap_or_default().to_vec(),
             new_display_name: None,
             account_changes: AccountChanges::default(),
         })
@@ -137,6 +144,7 @@ impl TenantRow {
         } else {
             migration::FORMAT
         };
+        self.shared_sources = document.shared_sources();
         self.encrypt_bytes(
             keys,
             Zeroizing::new(to_json(document).to_string()).as_bytes(),
@@ -164,7 +172,14 @@ impl ControlStore {
         } else {
             "t.format"
         };
-        format!("t.name, t.version, t.state, t.updated_at, t.reserved_until, t.key_id, {format}")
+        let shared = if self.version < SHARED_SOURCES_SINCE_VERSION {
+            "''"
+        } else {
+            "t.shared_sources"
+        };
+        format!(
+            "t.name, t.version, t.state, t.updated_at, t.reserved_until, t.key_id, {format}, {shared}"
+        )
     }
 
     /// Returns the head, and a number that changes with the plugins.
@@ -187,7 +202,7 @@ impl ControlStore {
             self.tenant_columns()
         );
         let rows = self.database.query(&sql, &[after.into()])?;
-        let head = rows.first().map(|row| Head::from_row(row, 8)).transpose()?;
+        let head = rows.first().map(|row| Head::from_row(row, 9)).transpose()?;
         Ok((
             head.unwrap_or_default(),
             rows.iter()
@@ -265,22 +280,36 @@ impl ControlStore {
         Ok(document.destinations.contains_key(name))
     }
 
-    /// Returns each readable tenant that is assigned to a separate queue, with that queue's name.
-    pub fn separate_queues(&self, keys: &Keyring) -> Result<Vec<(String, String)>> {
+    /// Calls `visit` with the name and the document of each tenant that these keys decrypt.
+    pub(super) fn for_each_document(
+        &self,
+        keys: &Keyring,
+        mut visit: impl FnMut(&str, TenantDocument),
+    ) -> Result<()> {
         const PAGE_SIZE: u64 = 200;
-        let mut assignments = Vec::new();
         let mut cursor = String::new();
         loop {
             let rows = self.tenants_with_other_keys("", &cursor, PAGE_SIZE)?;
             let Some(last) = rows.last() else {
-                return Ok(assignments);
+                return Ok(());
             };
             cursor.clone_from(&last.name);
-            assignments.extend(rows.into_iter().filter_map(|row| {
-                let queue = row.decrypt(keys).ok()?.queue?.current.queue?;
-                Some((row.name, queue))
-            }));
+            for row in &rows {
+                if let Ok(document) = row.decrypt(keys) {
+                    visit(&row.name, document);
+                }
+            }
         }
+    }
+
+    /// Returns each readable tenant that is assigned to a separate queue, with that queue's name.
+    pub fn separate_queues(&self, keys: &Keyring) -> Result<Vec<(String, String)>> {
+        let mut assignments = Vec::new();
+        self.for_each_document(keys, |tenant, document| {
+            let queue = document.queue.and_then(|queue| queue.current.queue);
+            assignments.extend(queue.map(|queue| (tenant.to_owned(), queue)));
+        })?;
+        Ok(assignments)
     }
 
     /// Returns the names of the tenants that have not been deleted.
@@ -342,7 +371,7 @@ impl ControlStore {
         self.delete_sessions_of(tenant)
     }
 
-    fn upsert(&self, row: &TenantRow, version: u64) -> Result<()> {
+    pub(super) fn upsert(&self, row: &TenantRow, version: u64) -> Result<()> {
         let values = row![
             &*row.name,
             version,
@@ -351,7 +380,8 @@ impl ControlStore {
             row.reserved_until,
             &*row.key_id,
             row.document.clone(),
-            row.format
+            row.format,
+            &*Vec::from_iter(row.shared_sources.iter().cloned()).join(" ")
         ];
         self.database.query(UPSERT_SQL, &values.0).map(drop)
     }

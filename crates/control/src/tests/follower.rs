@@ -49,6 +49,27 @@ contract! {
         assert!(reader.applied_config("kept").unwrap().secrets.is_empty());
     }
 
+    fn the_shared_sources_of_a_store_of_version_6_are_recorded_without_encryption(site) {
+        let writer = site.start();
+        writer.create_tenant("platform");
+        let mut shared = source("a");
+        shared["account"] = "auto".into();
+        writer.request_as_admin("PUT tenants/platform/sources/gh", &shared, 201);
+        writer.request_as_admin("PUT tenants/platform/sources/own", &source("b"), 201);
+        drop(writer);
+        let store = site.store();
+        let written = store.tenant("platform").unwrap();
+        assert_eq!(Vec::from_iter(&written.shared_sources), ["gh"]);
+        store.execute("ALTER TABLE {tenants} DROP COLUMN shared_sources");
+        store.execute("DELETE FROM {schema_versions} WHERE version = 7");
+
+        let upgraded = site.start_with("upgraded", &[KEY]);
+        assert_eq!(upgraded.applied_config("platform").unwrap().secrets, ["a", "b"]);
+        let recorded = site.store().tenant("platform").unwrap();
+        assert!(recorded.version > written.version);
+        assert_eq!(store::tenants::TenantRow { version: written.version, ..recorded }, written);
+    }
+
     fn an_empty_store_does_not_remove_the_tenants(site) {
         let process = site.start();
         process.create_tenant("acme");

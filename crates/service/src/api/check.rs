@@ -20,6 +20,7 @@ pub(crate) fn all_problems(loaded: &LoadedConfig, control: &ControlSettings) -> 
             problems(control),
             missing_queues(loaded, control),
             unshared_source_warnings(control),
+            namesake_errors(loaded, control),
         ]
         .concat(),
         Ok(Err(error)) => unusable_store_warning(&error),
@@ -59,6 +60,26 @@ fn unshared_source_warnings(control: &ControlSettings) -> Vec<Problem> {
     store
         .and_then(|store| store.unshared_sources(control).ok())
         .unwrap_or_default()
+}
+
+/// Returns an error for each source that responds with 503, because other programs could mistake it for a shared source.
+fn namesake_errors(loaded: &LoadedConfig, control: &ControlSettings) -> Vec<Problem> {
+    if loaded.settings.worker.sections.delivers() {
+        return Vec::new();
+    }
+    // `problems` reports an unusable store.
+    let store = ControlStore::open_existing(&control.location)
+        .ok()
+        .flatten();
+    let namesakes = store.and_then(|store| store.namesakes(control).ok());
+    let error = |source| {
+        let message = format!(
+            "`{source}` responds with 503, because the queue's consumers could mistake it for the shared source of that name"
+        );
+        Problem::error(KeyPath::new(&["api"]), message)
+            .hint("give one of the two another name, or move the routes into this file")
+    };
+    namesakes.into_iter().flatten().map(error).collect()
 }
 
 /// Returns only a warning, because a gateway starts without its store.

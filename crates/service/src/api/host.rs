@@ -29,9 +29,10 @@ use hookgate_providers::registry::Registry;
 use hookgate_providers::uploads::{Upload, Uploads};
 use hookgate_schema::{BoundAccounts, QueueAssignment};
 use hookgate_settings::api::ApiSettings;
+use hookgate_settings::api_tenant::ApiTenant;
 use hookgate_settings::sources::PassedTrials;
 use hookgate_settings::sources::migrate_source;
-use hookgate_settings::{Role, Severity};
+use hookgate_settings::{LoadedConfig, Role, Severity};
 use hookgate_telemetry::{Telemetry, target};
 use hookgate_worker::hosted::{ParkingHandle, WorkerInstance};
 use plugins::TenantPlugins;
@@ -156,6 +157,14 @@ impl TenantHost {
             context: self.context.load_full(),
             uploads: self.uploads.load_full(),
         }
+    }
+
+    /// Parses a tenant, with the names of all shared sources.
+    fn parse_tenant(&self, loaded: &LoadedConfig, config: &TenantConfig) -> ApiTenant {
+        let mut tenant = loaded.api_tenant(config);
+        let shared_sources = &mut tenant.source_rules.shared;
+        shared_sources.extend(self.shared_sources.load().iter().cloned());
+        tenant
     }
 
     /// Tells the gateway where to send a tenant's events.
@@ -343,12 +352,7 @@ impl Host for TenantHost {
             .map(|gateway| gateway.messages.queue_limits.load_full())
             .unwrap_or_default();
         let loaded = &plugins.context.active.loaded;
-        let mut tenant = loaded.api_tenant(config);
-        tenant
-            .source_rules
-            .shared
-            .extend(self.shared_sources.load().iter().cloned());
-        tenant.reject_namesakes_without_worker(&loaded.settings);
+        let mut tenant = self.parse_tenant(loaded, config);
         let sources = plugins.sources(config, &mut tenant, &Telemetry::default());
         loaded.tenant_plan(config, &mut tenant);
         if let Some(retention) = queue.retention {
@@ -372,13 +376,13 @@ impl Host for TenantHost {
         self.update_bindings(|status| status.with_contact(contact));
     }
 
-    fn set_shared_sources(&self, names: BTreeSet<String>) {
-        if **self.shared_sources.load() != names {
-            self.shared_sources.store(Arc::new(names));
-        }
+    fn set_shared_sources(&self, names: &BTreeSet<String>) -> bool {
+        self.shared_sources.store(Arc::new(names.clone()));
         if let Some(worker) = self.worker.upgrade().as_deref().and_then(OnceLock::get) {
             worker.set_shared_sources(self.shared_sources.load_full());
         }
+        let context = self.context.load();
+        !context.active.loaded.settings.worker.sections.delivers()
     }
 
     fn set_unapplied_tenants(&self, tenants: &BTreeMap<String, BoundAccounts>) {
@@ -420,7 +424,7 @@ impl Host for TenantHost {
     ) {
         let plugins = self.plugins();
         let loaded = &plugins.context.active.loaded;
-        let mut tenant = loaded.api_tenant(&config);
+        let mut tenant = self.parse_tenant(loaded, &config);
         let settings = std::mem::take(&mut tenant.sources);
         if let Some((recorder, api)) = self.recorder().zip(loaded.settings.api.as_ref()) {
             let retention = history_retention.or(api.default_history_retention());

@@ -54,7 +54,7 @@ impl TenantPlugins {
             keys: active.keys.as_ref(),
             telemetry,
         };
-        let (sources, found) = (active.loaded).build_sources(
+        let (mut sources, found) = (active.loaded).build_sources(
             tenant
                 .sources
                 .iter()
@@ -64,6 +64,7 @@ impl TenantPlugins {
             &source_context,
         );
         tenant.problems.extend_new(found);
+        tenant.reject_namesakes_without_worker(&mut sources, &active.loaded.settings);
         sources
     }
 }

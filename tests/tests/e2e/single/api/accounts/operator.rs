@@ -209,7 +209,6 @@ async fn a_worker_that_cannot_read_the_owner_keeps_a_namesake_from_the_shared_so
     let mut shared = github_source();
     shared["account"] = "auto".into();
     client.create("platform/sources/github", shared).await;
-    client.create_with_account("acme", 1).await;
     gateway.stop().await;
 
     site.write("encryption.key", "another encryption key of the tests");
@@ -241,4 +240,39 @@ async fn without_a_worker_in_the_file_a_namesake_cannot_be_created() {
     client
         .create("acme/sources/repositories", github_source())
         .await;
+}
+
+#[tokio::test]
+async fn without_a_worker_in_the_file_an_earlier_namesake_is_unavailable_until_it_is_the_only_one()
+{
+    let site = site_with(STORES_CONFIG);
+    let gateway = site.serve().await;
+    let client = Client::for_gateway(&gateway);
+    let mut shared = github_source();
+    shared["account"] = "auto".into();
+    client.create("acme", json!({})).await;
+    client.create("acme/sources/github", github_source()).await;
+    client.create("platform", json!({})).await;
+    client
+        .create("platform/sources/github", shared.clone())
+        .await;
+    gateway.stop().await;
+
+    site.edit("[api]\n", "[api]\ndestinations = false\n");
+    site.expect("check", 78, "`acme/github` responds with 503")
+        .await;
+    let gateway = site.serve().await;
+    let client = Client::for_gateway(&gateway);
+    gateway.assert_status(&own_event("acme", "a"), 503).await;
+    gateway
+        .assert_status(&own_event("platform", "b"), 202)
+        .await;
+    let put = "PUT tenants/platform/sources/github";
+    client.expect(put, github_source(), 200).await;
+    gateway
+        .until_metric("hookgate_sources_unavailable", 0)
+        .await;
+    gateway.assert_status(&own_event("acme", "a"), 202).await;
+    let rejection = client.expect(put, shared, 409).await;
+    assert_contains(&rejection.to_string(), "could mistake `acme/github`");
 }
