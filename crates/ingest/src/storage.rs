@@ -99,7 +99,7 @@ pub struct LocalUsage {
     pub claims: u64,
     /// The spilled events.
     pub spilled: u64,
-    /// The large bodies in a directory that no consumer has fetched.
+    /// The large bodies that a directory or a database keeps for queued messages.
     pub queued_bodies: u64,
     /// The large bodies in a directory that only wait for their removal.
     pub fetched_bodies: u64,

@@ -45,16 +45,20 @@ pub trait Objects: Send + Sync {
     /// Deletes an object if it exists. It may return after a power failure.
     async fn delete(&self, key: &str) -> io::Result<()>;
 
-    /// Deletes some of the large bodies that nothing needs any more, and returns whether there were any. A store that cannot tell
-    /// that by itself does nothing.
-    async fn expire_some(&self) -> io::Result<bool> {
-        Ok(false)
+    /// Returns the keys of the large bodies that nothing needs any more, if the store can tell that by itself.
+    async fn expired(&self) -> io::Result<Vec<String>> {
+        Ok(Vec::new())
+    }
+
+    /// Deletes a body that [`Self::expired`] has returned, unless it has been used since.
+    async fn expire(&self, _key: &str) -> io::Result<()> {
+        Ok(())
     }
 
     /// Records that a consumer has got a large body, if this store counts such bodies or removes them early.
     async fn mark_fetched(&self, _key: &str) {}
 
-    /// Returns each tenant's size of the large bodies that no consumer has got yet, if the store can add them up by itself.
+    /// Returns each tenant's size of the large bodies that are kept for queued messages, if the store can add them up by itself.
     async fn queued_bytes(&self) -> io::Result<Vec<(String, u64)>> {
         Ok(Vec::new())
     }

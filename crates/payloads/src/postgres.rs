@@ -58,18 +58,32 @@ const HAS_MESSAGE_SQL: &str = "(
     )
 )";
 
-/// The history copies a body just after a worker has fetched it. A body that no worker has fetched may belong to an event that a
-/// worker without this store has parked. Locking checks the times again, so an object that is being written stays.
-const EXPIRE_SQL: &str = "
-    DELETE FROM {schema}.payload_objects WHERE key IN (
-        SELECT key FROM {schema}.payload_objects WHERE key LIKE 'large/%' AND NOT {has_message}
-            AND coalesce(fetched_at + interval '10 minutes', written_at + interval '30 days') < now()
-        LIMIT 10 FOR UPDATE SKIP LOCKED
-    ) RETURNING true";
+/// Whether a large body is old enough to be removed. The history copies a body just after a worker has fetched it. A body that no
+/// worker has fetched may belong to an event that a worker without this store has parked.
+const IS_DUE_SQL: &str =
+    "coalesce(fetched_at + interval '10 minutes', written_at + interval '30 days') < now()";
 
+/// Applies the rule of [`HAS_MESSAGE_SQL`] to each tenant's own messages. It reads only those that are old enough to matter.
+const EXPIRED_SQL: &str = "
+    WITH due AS (SELECT key, written_at FROM {schema}.payload_objects WHERE key LIKE 'large/%' AND {is_due}),
+    oldest AS MATERIALIZED (
+        SELECT tenant, to_timestamp(min(since) / 1000.0) AS since FROM (
+            SELECT tenant, 0 AS since FROM {schema}.queue_messages WHERE is_dead AND queued_at > 0
+            UNION ALL
+            SELECT tenant, queued_at FROM {schema}.queue_messages WHERE NOT is_dead AND queued_at > 0
+                AND queued_at < (SELECT (extract(epoch FROM max(written_at) + interval '10 minutes') * 1000)::bigint + 1 FROM due)
+        ) messages WHERE EXISTS (SELECT FROM due) GROUP BY tenant
+    )
+    SELECT key FROM due LEFT JOIN oldest ON tenant = split_part(key, '/', 2)
+    WHERE since IS NULL OR since >= written_at + interval '10 minutes'";
+
+/// It checks the times again, so an object that has been written meanwhile stays.
+const EXPIRE_SQL: &str = "DELETE FROM {schema}.payload_objects WHERE key = $1 AND {is_due}";
+
+/// A fetched body that has outlasted its time by several cleanups is kept for one of its tenant's messages.
 const QUEUED_BYTES_SQL: &str = "
     SELECT split_part(key, '/', 2), sum(size)::bigint FROM {schema}.payload_objects
-    WHERE key LIKE 'large/%' AND fetched_at IS NULL AND {has_message} GROUP BY 1";
+    WHERE key LIKE 'large/%' AND (fetched_at IS NULL OR fetched_at + interval '15 minutes' < now()) AND {has_message} GROUP BY 1";
 
 /// The patterns leave out the store's marker.
 const HAS_EVENTS_SQL: &str = "
@@ -82,6 +96,11 @@ pub(crate) struct PostgresObjects(Option<Database>);
 
 fn io_error(failure: impl Into<Failure>) -> io::Error {
     io::Error::other(failure.into().to_string())
+}
+
+fn with_conditions(sql: &str) -> String {
+    sql.replace("{has_message}", HAS_MESSAGE_SQL)
+        .replace("{is_due}", IS_DUE_SQL)
 }
 
 fn to_i64(number: impl TryInto<i64>) -> i64 {
@@ -125,9 +144,7 @@ impl PostgresObjects {
     async fn read(&self, sql: &str, parameters: &[&dyn Parameter]) -> io::Result<Vec<Row>> {
         let read = async {
             let session = Session::open(self.database()?).await?;
-            let rows = session
-                .rows(&sql.replace("{has_message}", HAS_MESSAGE_SQL), parameters)
-                .await?;
+            let rows = session.rows(&with_conditions(sql), parameters).await?;
             session.close(rows)
         };
         read.await.map_err(io_error)
@@ -136,9 +153,7 @@ impl PostgresObjects {
     async fn write(&self, sql: &str, parameters: &[&dyn Parameter]) -> io::Result<Vec<Row>> {
         let write = async {
             let session = Session::begin(self.database()?).await?;
-            let rows = session
-                .rows(&sql.replace("{has_message}", HAS_MESSAGE_SQL), parameters)
-                .await?;
+            let rows = session.rows(&with_conditions(sql), parameters).await?;
             session.commit(rows).await
         };
         write.await.map_err(io_error)
@@ -235,8 +250,13 @@ impl Objects for PostgresObjects {
             .collect())
     }
 
-    async fn expire_some(&self) -> io::Result<bool> {
-        Ok(!self.write(EXPIRE_SQL, &[]).await?.is_empty())
+    async fn expired(&self) -> io::Result<Vec<String>> {
+        let rows = self.read(EXPIRED_SQL, &[]).await?;
+        Ok(rows.iter().map(|row| row.get(0)).collect())
+    }
+
+    async fn expire(&self, key: &str) -> io::Result<()> {
+        self.write(EXPIRE_SQL, &[&key]).await.map(drop)
     }
 
     async fn list(

@@ -175,14 +175,11 @@ impl PayloadStore {
 
     /// Deletes a database's large bodies that nothing needs any more.
     pub async fn expire_large(&self) -> Result<(), PayloadError> {
-        while self
-            .run(
-                "delete",
-                timeout_for(MAX_LARGE_BODY),
-                self.objects.expire_some(),
-            )
-            .await?
-        {}
+        let timeout = timeout_for(MAX_LARGE_BODY);
+        for key in self.run("list", timeout, self.objects.expired()).await? {
+            self.run("delete", timeout, self.objects.expire(&key))
+                .await?;
+        }
         Ok(())
     }
 

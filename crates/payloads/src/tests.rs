@@ -232,10 +232,13 @@ async fn postgres_keeps_all_parts_of_an_object_together_and_expires_only_unused_
     assert_eq!(remaining_after("9 minutes").await, 13);
     for (queued_at, is_dead) in [("1", false), ("hookgate.queue_now()", true)] {
         sql.query(&format!("INSERT INTO hookgate.queue_messages VALUES (1, {queued_at}, 0, 0, {is_dead}, 'g', 't', '')")).await;
+        store.put("large/other/s/a", body(1)).await.unwrap();
+        store.mark_key_fetched("large/other/s/a").await;
+        // The message keeps its own tenant's bodies, which all count, and no other's.
         assert_eq!(remaining_after("1 day").await, 13);
         assert_eq!(
             store.queued_bytes().await.unwrap(),
-            [("t".to_owned(), 400_000)]
+            [("t".to_owned(), 3_700_000)]
         );
         sql.query("DELETE FROM hookgate.queue_messages").await;
     }
