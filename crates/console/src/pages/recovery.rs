@@ -55,6 +55,7 @@ fn render_run_details(visit: &Visit, title: &str, run: &RecoveryRun) -> Markup {
                 (counts.recovered) @if run.dry_run { " can be recovered, " } @else { " recovered, " }
                 (counts.known) " already here, " (counts.abandoned) " not recoverable."
                 @if let Some(end) = counts.waiting_until { " Waiting for a limit until " (time(end)) " UTC." }
+                @if let Some(warning) = counts.uncertainty_warning() { (render_warning(&warning)) }
                 @if let Some(error) = &run.error { (render_warning(error)) }
             }
         }

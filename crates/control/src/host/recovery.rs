@@ -106,7 +106,7 @@ pub struct RecoveryRun {
 /// The progress of a run. If another gateway continues the run, the numbers start again.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct RecoveryCounts {
-    /// The events that the provider lists as not delivered.
+    /// The events that the provider has not delivered.
     pub undelivered: u64,
     /// Those of them that had arrived nevertheless.
     pub known: u64,
@@ -114,6 +114,23 @@ pub struct RecoveryCounts {
     pub recovered: u64,
     /// Those that cannot be recovered: too old, too large, or requested too often.
     pub abandoned: u64,
+    /// Further events of Stripe's that have no claim, from before the first one that it has delivered to this source. They are left
+    /// out, because another program may have received them.
+    #[serde(default)]
+    pub uncertain: u64,
     /// The time until which the run waits for the provider's rate limit or the tenant's limits.
     pub waiting_until: Option<Timestamp>,
+}
+
+impl RecoveryCounts {
+    /// Describes the uncertain events, if there are any.
+    pub fn uncertainty_warning(&self) -> Option<String> {
+        (self.uncertain > 0).then(|| {
+            format!(
+                "events that either went to another program or occurred while the endpoint was disabled are left out: {}\n\
+                 hint: to recover them, search back to an earlier event that Stripe has delivered to this source",
+                self.uncertain
+            )
+        })
+    }
 }

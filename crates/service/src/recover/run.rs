@@ -49,6 +49,8 @@ pub(super) struct Run<'a> {
     source: &'a Arc<Source>,
     pub since: u64,
     pub until: u64,
+    /// The time at which recovery was turned on.
+    pub enabled_at: u64,
     pub only_counts: bool,
     pub is_requested: bool,
     /// Explains why the start of the wanted period cannot be searched.
@@ -86,7 +88,7 @@ impl<'a> Run<'a> {
         gateway: &'a Gateway<Backends>,
         (source, settings): (&'a Arc<Source>, &RecoverySettings),
         stored: &RecoveryRun,
-        until: u64,
+        (enabled_at, until): (u64, u64),
         is_requested: bool,
     ) -> Self {
         let (earliest, reason) = earliest_time(gateway, source, settings);
@@ -100,6 +102,7 @@ impl<'a> Run<'a> {
             source,
             since: stored.since.0.max(earliest),
             until,
+            enabled_at,
             only_counts: stored.dry_run,
             is_requested,
             counts: Mutex::default(),
@@ -200,10 +203,6 @@ impl<'a> Run<'a> {
             .await?
         {
             self.update_counts(|counts| counts.known += 1);
-            return Ok(());
-        }
-        if self.only_counts {
-            self.count_recovered();
             return Ok(());
         }
         let mut tries = 0;

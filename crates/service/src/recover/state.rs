@@ -45,8 +45,6 @@ pub(crate) struct RecoveryState {
     pub(super) next_at: u64,
     /// The latest loss that a scheduled run has found, and the time until which it is reported.
     loss: Option<(String, u64)>,
-    /// The time until which the webhook may have been disabled. It is the maximum until a run has seen it enabled again.
-    disabled_until: u64,
 }
 
 fn new_run(since: u64, dry_run: bool, now: u64) -> RecoveryRun {
@@ -147,19 +145,6 @@ impl RecoveryState {
         let earlier = self.loss.take().filter(|(_, end)| now < *end);
         self.loss = loss.map(|loss| (loss, now + LOSS_REPORT_MS)).or(earlier);
         self.loss.as_ref().map(|(loss, _)| loss.clone())
-    }
-
-    /// Returns whether the webhook may have been disabled after this time.
-    pub(super) fn was_disabled_after(&self, time: u64) -> bool {
-        time < self.disabled_until
-    }
-
-    pub(super) fn set_disabled(&mut self, is_disabled: bool, now: u64) {
-        self.disabled_until = if is_disabled {
-            u64::MAX
-        } else {
-            self.disabled_until.min(now)
-        };
     }
 
     /// Stores a run's comparison. If that has failed, the types that were missing before still count as missing.

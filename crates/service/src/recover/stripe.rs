@@ -1,11 +1,12 @@
-//! Fetches the events that Stripe has not delivered, and queues those of the endpoint's types, oldest first.
+//! Fetches the events of a Stripe endpoint's types that have no claim, and queues them, oldest first.
 //!
-//! Stripe lists an event if any of the account's endpoints lacks it, newest first. A first pass keeps only the pages' cursors.
+//! Stripe's list of undelivered events lacks those that occurred while the endpoint was disabled, and nothing shows when that was.
+//! So a run lists all events, newest first, and keeps only the ids of the missing ones. It then reads their pages again.
 //!
-//! Stripe makes no attempt while the endpoint is disabled, so such events never count as undelivered. For that period, a scheduled
-//! run lists all events, and the claims show which are missing.
+//! Before recovery was turned on, another program may have received the endpoint's events. An event from that time counts as
+//! missed only if Stripe lists it as undelivered, or if an earlier one has been delivered to this source.
 
-use std::collections::HashSet;
+use std::collections::{BTreeSet, HashMap, HashSet};
 
 use bytes::Bytes;
 use hookgate_backend::delivery::Event;
@@ -29,6 +30,13 @@ pub(super) struct Endpoint {
     /// Set for the endpoint of a Connect platform's accounts.
     application: Option<String>,
     created: u64,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Listing {
+    All,
+    /// The events that any of the account's endpoints has yet to accept.
+    Undelivered,
 }
 
 #[derive(Deserialize)]
@@ -56,11 +64,8 @@ impl Endpoint {
     }
 
     pub fn subscription(&self) -> Subscription {
-        Subscription::of_stripe(self.enabled_events.clone(), self.is_disabled())
-    }
-
-    fn is_disabled(&self) -> bool {
-        self.status.as_deref() == Some("disabled")
+        let is_disabled = self.status.as_deref() == Some("disabled");
+        Subscription::of_stripe(self.enabled_events.clone(), is_disabled)
     }
 
     fn has_all_types(&self) -> bool {
@@ -71,11 +76,13 @@ impl Endpoint {
         stripe_sends(&self.enabled_events, &event.kind)
     }
 
-    /// Returns the target of the page that follows the event `after`. Unless it `lists_all`, it has only undelivered events.
-    fn page_target(&self, run: &Run<'_>, lists_all: bool, after: Option<&str>) -> String {
+    /// Returns the target of the page that follows the event `after`.
+    fn page_target(&self, run: &Run<'_>, listing: Listing, after: Option<&str>) -> String {
         let mut query = form_urlencoded::Serializer::new(String::new());
         query
-            .extend_pairs((!lists_all).then_some(("delivery_success", "false")))
+            .extend_pairs(
+                (listing == Listing::Undelivered).then_some(("delivery_success", "false")),
+            )
             .append_pair("limit", "100")
             .append_pair(
                 "created[gte]",
@@ -88,15 +95,84 @@ impl Endpoint {
         }
         format!("v1/events?{}", query.finish())
     }
+
+    /// Returns the endpoint's events on a page, and the target of the next page.
+    async fn read_page(
+        &self,
+        api: &mut ProviderApi<'_>,
+        run: &Run<'_>,
+        (listing, target): (Listing, &str),
+    ) -> Result<(Vec<(Listed, Bytes)>, Option<String>), RecoveryError> {
+        let (page, _): (Page, _) = api.get(run, target).await?;
+        let mut events = Vec::new();
+        for json in &page.data {
+            events.push(parse_event(json)?);
+        }
+        let last = events.last().filter(|_| page.has_more);
+        let next = last.map(|(last, _)| self.page_target(run, listing, Some(&last.id)));
+        events.retain(|(event, _)| self.subscribes_to(event));
+        Ok((events, next))
+    }
+
+    async fn undelivered_ids(
+        &self,
+        api: &mut ProviderApi<'_>,
+        run: &Run<'_>,
+    ) -> Result<HashSet<String>, RecoveryError> {
+        let mut ids = HashSet::new();
+        let mut next = Some(self.page_target(run, Listing::Undelivered, None));
+        while let Some(target) = next {
+            let events;
+            (events, next) = self
+                .read_page(api, run, (Listing::Undelivered, &target))
+                .await?;
+            ids.extend(events.into_iter().map(|(event, _)| event.id));
+        }
+        Ok(ids)
+    }
+
+    /// Returns the target of each page, newest first, and the ids of the missed events with the numbers of their pages.
+    async fn find_missed(
+        &self,
+        api: &mut ProviderApi<'_>,
+        run: &Run<'_>,
+    ) -> Result<(Vec<String>, HashMap<String, usize>), RecoveryError> {
+        let undelivered_ids = if run.since < run.enabled_at {
+            self.undelivered_ids(api, run).await?
+        } else {
+            HashSet::new()
+        };
+        let mut targets = Vec::new();
+        let mut missed = HashMap::new();
+        let mut uncertain = Vec::new();
+        let mut next = Some(self.page_target(run, Listing::All, None));
+        while let Some(target) = next {
+            let events;
+            (events, next) = self.read_page(api, run, (Listing::All, &target)).await?;
+            for (event, _) in events {
+                let is_undelivered = undelivered_ids.contains(&event.id);
+                match (run.has_arrived(&event.id, &[]).await?, is_undelivered) {
+                    (true, true) => run.update_counts(|counts| counts.known += 1),
+                    (true, false) => missed.extend(uncertain.drain(..)),
+                    (false, false) if event.created < run.enabled_at / 1000 => {
+                        uncertain.push((event.id, targets.len()));
+                    }
+                    (false, _) => drop(missed.insert(event.id, targets.len())),
+                }
+            }
+            targets.push(target);
+            run.update_counts(|counts| {
+                counts.undelivered = counts.known + missed.len() as u64;
+                counts.uncertain = uncertain.len() as u64;
+            });
+        }
+        Ok((targets, missed))
+    }
 }
 
-impl Page {
-    fn events(&self) -> Result<Vec<(Listed, &str)>, RecoveryError> {
-        self.data
-            .iter()
-            .map(|json| Ok((parse(json.get().as_bytes())?, json.get())))
-            .collect()
-    }
+fn parse_event(json: &RawValue) -> Result<(Listed, Bytes), RecoveryError> {
+    let json = Bytes::copy_from_slice(json.get().as_bytes());
+    Ok((parse(&json)?, json))
 }
 
 impl From<Listed> for Event {
@@ -112,64 +188,35 @@ impl From<Listed> for Event {
     }
 }
 
-/// `was_disabled` says whether an earlier run has seen the endpoint disabled within this run's period.
 pub(super) async fn recover(
     api: &mut ProviderApi<'_>,
     endpoint: &Endpoint,
     run: &Run<'_>,
-    was_disabled: bool,
 ) -> Result<Searched, RecoveryError> {
     if endpoint.application.is_some() {
         return Err("the endpoint receives the events of connected accounts, which Stripe lists only by account".into());
     }
-    // A requested run may reach back to a time when another program received the endpoint's events.
-    let lists_all = (endpoint.is_disabled() || was_disabled) && !run.is_requested;
     let version = endpoint.api_version.as_deref();
-    let mut targets = vec![];
-    let mut remaining_ids = HashSet::new();
-    let mut target = endpoint.page_target(run, lists_all, None);
-    let mut page = loop {
-        let (page, _): (Page, _) = api.get(run, &target).await?;
-        let events = page.events()?;
-        let subscribed_events = events
-            .iter()
-            .filter(|(event, _)| endpoint.subscribes_to(event));
-        remaining_ids.extend(subscribed_events.map(|(event, _)| event.id.clone()));
-        run.update_counts(|counts| counts.undelivered = remaining_ids.len() as u64);
-        let Some((last, _)) = events.last().filter(|_| page.has_more) else {
-            break page;
-        };
-        targets.push(std::mem::replace(
-            &mut target,
-            endpoint.page_target(run, lists_all, Some(&last.id)),
-        ));
-    };
-    loop {
-        for (event, json) in page.events()?.into_iter().rev() {
-            if remaining_ids.remove(&event.id) {
-                run.accept(
-                    event.into(),
-                    Bytes::copy_from_slice(json.as_bytes()),
-                    version,
-                )
-                .await?;
+    let (targets, mut missed) = endpoint.find_missed(api, run).await?;
+    if run.only_counts {
+        run.update_counts(|counts| counts.recovered = missed.len() as u64);
+        return Ok(Searched::default());
+    }
+    for &number in BTreeSet::from_iter(missed.values().copied()).iter().rev() {
+        let (events, _) = endpoint
+            .read_page(api, run, (Listing::All, &targets[number]))
+            .await?;
+        for (event, json) in events.into_iter().rev() {
+            if missed.remove(&event.id).is_some() {
+                run.accept(event.into(), json, version).await?;
             }
         }
-        let Some(target) = targets.pop() else {
-            break;
-        };
-        (page, _) = api.get(run, &target).await?;
     }
-    // These have been delivered since the first pass, or an event that was listed late has pushed them off their page.
-    for id in remaining_ids {
-        if run.has_arrived(&id, &[]).await? {
-            run.update_counts(|counts| counts.known += 1);
-        } else {
-            let (json, _): (Box<RawValue>, _) = api.get(run, &format!("v1/events/{id}")).await?;
-            let json = Bytes::copy_from_slice(json.get().as_bytes());
-            run.accept(parse::<Listed>(&json)?.into(), json, version)
-                .await?;
-        }
+    // An event that was listed late has pushed these off their page.
+    for id in missed.keys() {
+        let (json, _): (Box<RawValue>, _) = api.get(run, &format!("v1/events/{id}")).await?;
+        let (event, json) = parse_event(&json)?;
+        run.accept(event.into(), json, version).await?;
     }
     Ok(Searched::default())
 }

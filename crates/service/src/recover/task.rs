@@ -215,12 +215,14 @@ impl SourceTask {
             &self.gateway,
             (&source, &self.recovery.settings),
             &stored,
-            search_until,
+            (
+                state.status.enabled_at.map_or(now, |time| time.0),
+                search_until,
+            ),
             is_requested,
         );
-        let was_disabled = state.was_disabled_after(run.since);
         let result = tokio::select! {
-            result = self.search(&run, log, was_disabled) => result,
+            result = self.search(&run, log) => result,
             lost = self.renew_lease(&run) => return lost.map(|()| LEASE_RENEWAL_INTERVAL),
         };
         let findings = result.unwrap_or_else(|error| Findings {
@@ -231,12 +233,7 @@ impl SourceTask {
         Ok(Duration::ZERO)
     }
 
-    async fn search(
-        &self,
-        run: &Run<'_>,
-        log: &mut RequestLog,
-        was_disabled: bool,
-    ) -> Result<Findings, RecoveryError> {
+    async fn search(&self, run: &Run<'_>, log: &mut RequestLog) -> Result<Findings, RecoveryError> {
         let settings = &self.recovery.settings;
         let mut api = ProviderApi::new(&self.recovery, &self.fetch)?;
         let (webhook_path, settings_path) = match &settings.webhook {
@@ -248,7 +245,7 @@ impl SourceTask {
             ProviderWebhook::Stripe(id) => {
                 let endpoint = stripe::Endpoint::read(&mut api, id, run).await?;
                 return Ok(Findings {
-                    searched: stripe::recover(&mut api, &endpoint, run, was_disabled).await,
+                    searched: stripe::recover(&mut api, &endpoint, run).await,
                     subscription: Ok(endpoint.subscription()),
                 });
             }
@@ -362,14 +359,9 @@ impl SourceTask {
                 state.next_at = now + millis(self.recovery.settings.every);
             }
             state.set_comparison(comparison.clone());
-            // Any run may be the only one that sees this, such as the dry run after which the user enables the webhook.
-            if disabled_problem.is_some() {
-                state.set_disabled(true, now);
-            }
             let search_result = searched.as_ref().ok()?;
             if !run.is_requested {
                 state.advance_cursor(&finished, run.until);
-                state.set_disabled(disabled_problem.is_some(), now);
             }
             state.add_unfinished(search_result.unfinished);
             Some(())

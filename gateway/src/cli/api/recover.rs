@@ -43,6 +43,7 @@ fn summary(run: &RecoveryRun) -> String {
         recovered,
         abandoned,
         waiting_until,
+        ..
     } = run.counts;
     let verb = if run.dry_run {
         "would be recovered"
@@ -86,7 +87,8 @@ impl ApiCommand for RecoverArgs {
         let mut document = json!(run);
         document["comparison"] = json!(comparison);
         client.print(&document, out, |out| writeln!(out, "{}", summary(&run)))?;
-        for warning in comparison.iter().flat_map(WebhookComparison::warnings) {
+        let warnings = comparison.iter().flat_map(WebhookComparison::warnings);
+        for warning in warnings.chain(run.counts.uncertainty_warning()) {
             writeln!(err, "warning: {}", escape::lines(&warning))?;
         }
         run.error

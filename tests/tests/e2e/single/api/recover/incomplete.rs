@@ -48,32 +48,43 @@ async fn the_events_of_a_disabled_stripe_endpoint_are_recovered_and_the_run_fail
 }
 
 #[tokio::test]
-async fn the_events_of_an_endpoint_that_only_a_dry_run_has_seen_disabled_are_recovered() {
-    let (application, provider) = (Application::start().await, Provider::start().await);
-    let site = site_for(
-        &application,
-        &source("stripe", &provider, STRIPE_WEBHOOK_CONFIG),
-    );
-    site.edit("every = '1s'", "every = '1d'");
-    let gateway = site.serve().await;
-    until_scheduled(&gateway, "stripe", |_| true).await;
-    provider
-        .records()
-        .endpoint
-        .insert("status".into(), "disabled".into());
-    provider.records().delivered.insert("evt_1".into());
-    provider.add_event("evt_1", "invoice.paid", 0);
-    site.expect(
-        "sources recover acme/stripe --since 1h --dry-run",
-        1,
-        "is disabled",
-    )
-    .await;
-    provider.records().endpoint.clear();
-    gateway.stop().await;
-    site.edit("every = '1d'", "every = '1s'");
-    let _gateway = site.serve().await;
-    application.mock.until_calls(1).await;
+async fn the_events_of_an_endpoint_that_no_run_has_seen_disabled_are_recovered() {
+    let provider = Provider::start().await;
+    let (application, _site, gateway) = start("stripe", STRIPE_WEBHOOK_CONFIG, &provider).await;
+    gateway
+        .assert_status(&stripe_webhook("evt_sent", API_VERSION), 202)
+        .await;
+    for id in ["evt_sent", "evt_missed"] {
+        provider.records().delivered.insert(id.into());
+        provider.add_event(id, "invoice.paid", 0);
+    }
+    application.mock.until_calls(2).await;
+    until_scheduled(&gateway, "stripe", |run| run["counts"]["undelivered"] == 0).await;
+    assert_eq!(ids(&application), ["evt_sent", "evt_missed"]);
+}
+
+#[tokio::test]
+async fn events_that_another_program_may_have_received_are_reported_and_left_out() {
+    let provider = Provider::start().await;
+    let (application, site, gateway) = start("stripe", STRIPE_WEBHOOK_CONFIG, &provider).await;
+    gateway
+        .assert_status(&stripe_webhook("evt_first", API_VERSION), 202)
+        .await;
+    provider.add_event("evt_failed", "invoice.paid", 3000);
+    for (id, age) in [
+        ("evt_theirs", 2400),
+        ("evt_first", 1800),
+        ("evt_missed", 600),
+    ] {
+        provider.records().delivered.insert(id.into());
+        provider.add_event(id, "invoice.paid", age);
+    }
+    for _ in 0..2 {
+        site.expect("sources recover acme/stripe --since 1h", 0, "left out: 1")
+            .await;
+    }
+    application.mock.until_calls(3).await;
+    assert_eq!(ids(&application), ["evt_first", "evt_failed", "evt_missed"]);
 }
 
 #[tokio::test]
