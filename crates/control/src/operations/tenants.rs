@@ -17,7 +17,7 @@ use super::{Control, lock};
 use crate::access::{Actor, Role};
 use crate::error::Result;
 use crate::model::changed_fields;
-use crate::model::document::TenantDocument;
+use crate::model::document::{TenantConfig, TenantDocument};
 use crate::model::former_accounts::FormerAccounts;
 use crate::model::state::TenantState;
 use crate::problem::{ApiError, ApiResult, Finding};
@@ -304,7 +304,10 @@ impl Control {
             let concerns_routes = document.routes != old_document.routes
                 || checked.as_ref().and_then(|path| path.keys().first()).is_some_and(|key| key == "routes");
             if let Some(checked) = checked {
-                outcome.warnings = self.validate(name, &document, &checked)?;
+                let mut config = document.config_for_check(name, &checked);
+                // A source that ceases to be shared is no namesake of itself.
+                config.admin_only_sources.extend(old_document.shared_sources());
+                outcome.warnings = self.validate_config(config, &checked)?;
             }
             if concerns_routes {
                 outcome.warnings.extend(self.routing_of(name, &document).warnings);
@@ -322,10 +325,18 @@ impl Control {
         document: &TenantDocument,
         checked: &KeyPath,
     ) -> ApiResult<Vec<Finding>> {
-        let prefix = [KeyPath::new(&["tenants", name]).keys(), checked.keys()].concat();
+        self.validate_config(document.config_for_check(name, checked), checked)
+    }
+
+    fn validate_config(&self, config: TenantConfig, checked: &KeyPath) -> ApiResult<Vec<Finding>> {
+        let prefix = [
+            KeyPath::new(&["tenants", &config.name]).keys(),
+            checked.keys(),
+        ]
+        .concat();
         let mut errors = Vec::new();
         let mut warnings = Vec::new();
-        let config = self.with_shared_plugins(document.config_for_check(name, checked));
+        let config = self.with_shared_plugins(config);
         for mut problem in self.host.validate(&config).problems {
             problem.escalate();
             let Some(field) = problem.path.keys().strip_prefix(&prefix[..]) else {

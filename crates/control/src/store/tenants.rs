@@ -381,7 +381,12 @@ impl ControlStore {
             &*row.key_id,
             row.document.clone(),
             row.format,
-            &*Vec::from_iter(row.shared_sources.iter().cloned()).join(" ")
+            &*row
+                .shared_sources
+                .iter()
+                .cloned()
+                .collect::<Vec<_>>()
+                .join(" ")
         ];
         self.database.query(UPSERT_SQL, &values.0).map(drop)
     }

@@ -202,7 +202,8 @@ pub(super) async fn recover(
         run.update_counts(|counts| counts.recovered = missed.len() as u64);
         return Ok(Searched::default());
     }
-    for &number in BTreeSet::from_iter(missed.values().copied()).iter().rev() {
+    let pages: BTreeSet<_> = missed.values().copied().collect();
+    for number in pages.into_iter().rev() {
         let (events, _) = endpoint
             .read_page(api, run, (Listing::All, &targets[number]))
             .await?;

@@ -269,10 +269,10 @@ async fn without_a_worker_in_the_file_an_earlier_namesake_is_unavailable_until_i
         .await;
     let put = "PUT tenants/platform/sources/github";
     client.expect(put, github_source(), 200).await;
-    gateway
-        .until_metric("hookgate_sources_unavailable", 0)
-        .await;
-    gateway.assert_status(&own_event("acme", "a"), 202).await;
+    until("the source is available", async || {
+        gateway.status_of(&own_event("acme", "a")).await == 202
+    })
+    .await;
     let rejection = client.expect(put, shared, 409).await;
     assert_contains(&rejection.to_string(), "could mistake `acme/github`");
 }
