@@ -5,6 +5,7 @@
 
 mod admin_client;
 mod api;
+mod audit;
 mod backup;
 mod check;
 mod claims;

@@ -1,9 +1,11 @@
 //! The HTTP interface under `/api/v1`. Handlers only convert requests and responses, and `guard` runs before all of them.
 
 mod accounts;
+mod audit;
 mod backlogs;
 mod claims;
 mod destinations;
+mod effects;
 mod erasures;
 mod events;
 mod extract;
@@ -12,6 +14,7 @@ mod guard;
 mod objects;
 mod parked;
 mod permits;
+mod plan;
 mod platform;
 mod plugins;
 mod portal;
@@ -20,7 +23,6 @@ mod recovery;
 mod rejections;
 mod replays;
 mod reply;
-mod route_change;
 mod schema;
 mod scoped;
 mod sign_in;
@@ -46,6 +48,7 @@ use axum::routing::get;
 use axum::{BoxError, Router, middleware};
 use guard::Caller;
 use hookgate_process::clock::SharedClock;
+pub use plan::{EMPTY_PLAN, PLAN_HEADER};
 pub use sign_in::SignIn;
 use state::ApiState;
 use tower_service::Service as _;
@@ -98,6 +101,7 @@ fn routes() -> OpenApiRouter<Arc<ApiState>> {
         .merge(recovery::routes())
         .merge(usage::routes())
         .merge(plugins::routes())
+        .merge(audit::routes())
         .merge(platform::routes());
     OpenApiRouter::with_openapi(schema::base_document()).nest(PATH_PREFIX, all_routes)
 }

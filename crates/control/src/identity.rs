@@ -89,6 +89,7 @@ impl ExpectedStore {
             tenant: None,
             object: "tenants".into(),
             fields: Vec::new(),
+            detail: String::new(),
             keeps_since: 0,
         };
         let lost_ids: Vec<_> = self.assigned_ids().map(|id| id.0.as_str()).collect();

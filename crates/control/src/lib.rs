@@ -43,7 +43,9 @@ mod time;
 pub use access::{Actor, Role};
 pub use api::status::Backlog;
 pub use api::trials::{Trial, TriedEvent};
-pub use api::{Api, ApiBody, MAX_VALIDATED_CHANGES, SignIn, WARNINGS_HEADER, openapi};
+pub use api::{
+    Api, ApiBody, EMPTY_PLAN, MAX_VALIDATED_CHANGES, PLAN_HEADER, SignIn, WARNINGS_HEADER, openapi,
+};
 pub use error::{ControlError, ControlLoss};
 pub use follower::{Deletion, Follower};
 pub use hookgate_schema::api::Timestamp;
@@ -94,6 +96,7 @@ pub use operations::silence::EventGaps;
 pub use operations::tenants::Tenant;
 pub use problem::{Finding, ProblemDetails};
 pub use store::accounts::account_key;
+pub use store::audit::{AuditRecord, CommandRecord};
 pub use store::parking_records::ParkingRecord;
 pub use store::plugins::PluginVersion;
 pub use store::{ControlStore, back_up};

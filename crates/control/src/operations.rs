@@ -150,9 +150,13 @@ impl Control {
         action: &str,
         tenant: Option<&str>,
         object: String,
+        detail: String,
     ) -> ApiResult<()> {
         let path = tenant.map(|tenant| format!("tenants/{tenant}/{object}"));
-        let record = self.audit(actor, action, tenant, path.unwrap_or(object));
+        let record = AuditRecord {
+            detail,
+            ..self.audit(actor, action, tenant, path.unwrap_or(object))
+        };
         Ok(self.with_store(|store| store.put_audit(&record))?)
     }
 
@@ -173,6 +177,7 @@ impl Control {
             tenant: tenant.map(str::to_owned),
             object,
             fields: Vec::new(),
+            detail: String::new(),
             keeps_since: now.saturating_sub(millis(self.host.settings().audit_retention)),
         }
     }

@@ -23,7 +23,7 @@ use crate::error::{ControlError, ControlLoss, Result};
 use database::Database;
 
 /// The statements that create each version of the schema from the one before.
-const MIGRATIONS: [&str; 7] = [
+const MIGRATIONS: [&str; 8] = [
     include_str!("store/schema.sql"),
     include_str!("store/plugins.sql"),
     include_str!("store/sessions.sql"),
@@ -31,10 +31,11 @@ const MIGRATIONS: [&str; 7] = [
     include_str!("store/parking_ids.sql"),
     include_str!("store/tenant_format.sql"),
     include_str!("store/shared_sources.sql"),
+    include_str!("store/audit_detail.sql"),
 ];
 
 /// The schema version of this release.
-const SCHEMA_VERSION: i64 = 7;
+const SCHEMA_VERSION: i64 = 8;
 
 /// The name of an embedded store's file.
 const FILE_NAME: &str = "control.sqlite";

@@ -359,7 +359,7 @@ contract! {
         let process = site.start_with("upgraded", &[KEY]);
         process.expect(&token, "PUT tenants/acme/sources/gh", &source("a"), 201);
         assert_eq!(process.send(ADMIN_TOKEN, "PUT plugins/x", &[], "1").status, 201);
-        assert_eq!(store.execute("SELECT version FROM {schema_versions} WHERE works_from = 1").len(), 7);
+        assert_eq!(store.execute("SELECT version FROM {schema_versions} WHERE works_from = 1").len(), 8);
     }
 
     fn a_store_of_version_2_is_upgraded(site) {

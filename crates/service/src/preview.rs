@@ -37,6 +37,7 @@ pub fn describe(
         routes: routes.collect(),
         destinations: destinations.collect(),
         skipped: preview.is_skipped,
+        parked: preview.is_parked,
         error: None,
     }
 }

@@ -118,12 +118,13 @@ pub struct ApiSettings {
     pub(super) file_tenants: Arc<FileTenants>,
 }
 
-/// The `[tenants]` of the file as they are written, which the API shows.
+/// The `[tenants]` and `[limits]` of the file as they are written, which the API shows.
 #[derive(Default, Deserialize)]
 #[serde(default)]
 pub(super) struct FileTenants {
     /// The sections, by tenant.
     pub tenants: BTreeMap<String, toml::Value>,
+    pub limits: toml::Table,
 }
 
 impl Shape for FileTenants {
@@ -238,6 +239,14 @@ impl ApiSettings {
     /// Returns `limits.history_retention`.
     pub fn default_history_retention(&self) -> Option<Duration> {
         self.default_limits.history_retention.map(|time| time.0)
+    }
+
+    /// Returns `[limits]` as the API shows it.
+    pub fn written_limits(&self) -> hookgate_schema::Limits {
+        let mut limits = self.file_tenants.limits.clone();
+        limits.remove("scope");
+        let section = toml::Table::from_iter([("limits".to_owned(), limits.into())]);
+        TenantDocument::from_file(&section.into()).limits
     }
 
     /// Returns the reference to the admin token.

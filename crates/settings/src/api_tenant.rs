@@ -208,9 +208,11 @@ impl LoadedConfig {
             &self.problems.none(),
         );
         let sections = &self.settings.worker.sections;
+        let (unrouted, warnings) = sections.route_gaps(&config.name, tenant.delivery, &sources);
         RouteCoverage {
             skips_by_default: sections.unmatched() == hookgate_schema::Unmatched::Skip,
-            warnings: sections.partly_routed(&config.name, tenant.delivery, &sources),
+            unrouted: unrouted.into_iter().collect(),
+            warnings,
         }
     }
 

@@ -138,9 +138,10 @@ pub fn read(file: &Path, environment: &impl Environment) -> Result<LoadedConfig,
         let raw_file: Option<(_, api::FileTenants)> =
             Document::read(file, environment, &mut problems.none());
         // The file may have changed since it was first read, and the names must be those of the settings.
-        let mut raw_tenants = raw_file
-            .map(|(_, written)| written.tenants)
-            .unwrap_or_default();
+        let api::FileTenants {
+            tenants: mut raw_tenants,
+            limits,
+        } = raw_file.map(|(_, written)| written).unwrap_or_default();
         let tenants = names.into_iter().map(|name| {
             raw_tenants
                 .remove_entry(&name)
@@ -148,6 +149,7 @@ pub fn read(file: &Path, environment: &impl Environment) -> Result<LoadedConfig,
         });
         api.file_tenants = api::FileTenants {
             tenants: tenants.collect(),
+            limits,
         }
         .into();
     }

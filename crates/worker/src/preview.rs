@@ -11,7 +11,7 @@ use hookgate_engine::reshape::Reshaper;
 use hookgate_engine::reshape::input::InputCache;
 use hookgate_engine::reshape::script::{Script, any_passes};
 use hookgate_engine::routing::route::source::{EventSource, SourceRules};
-use hookgate_engine::routing::route::{LIST_SEPARATOR, Route, RouteIndex};
+use hookgate_engine::routing::route::{LIST_SEPARATOR, Route, RouteIndex, SYSTEM_NAME};
 use hookgate_engine::signature::without_owners_signature;
 use hookgate_mask::{MASK, is_credential_name};
 use hookgate_message::{KeptNames, Message, Received};
@@ -47,6 +47,8 @@ pub struct Preview {
     pub destinations: Vec<DestinationPreview>,
     /// Whether no route matches, and `unmatched = "skip"` applies.
     pub is_skipped: bool,
+    /// Whether no route matches, and the event parks its key.
+    pub is_parked: bool,
 }
 
 /// The result of one route.
@@ -207,8 +209,11 @@ impl Previewer {
                 reason,
             });
         }
-        preview.is_skipped = self.index.matching(source, event.kind).next().is_none()
-            && self.index.skips_unmatched(None, source, event.kind);
+        if self.index.matching(source, event.kind).next().is_none() {
+            preview.is_skipped = self.index.skips_unmatched(None, source, event.kind);
+            // A notification without a route is not sent at all.
+            preview.is_parked = !preview.is_skipped && event.source != SYSTEM_NAME;
+        }
         Ok(preview)
     }
 }

@@ -189,6 +189,20 @@ fn execute(
     }
     let token = token.or_else(|| settings.admin_token_directories.gateway_token());
     let mut search = ClaimSearch::new(&loaded, events);
+    if should_forget {
+        let who = hookgate_worker::hosted::commands::operator(None);
+        let objects: Vec<_> = keys.iter().map(|key| format!("claims/{key}")).collect();
+        let records = objects
+            .iter()
+            .map(|object| hookgate_control::CommandRecord {
+                who: &who,
+                action: "forget",
+                tenant: None,
+                object,
+                detail: "",
+            });
+        super::audit::record(&options.config, &records.collect::<Vec<_>>(), err);
+    }
     // The store's connections need the runtime when they are dropped.
     let _context = runtime.enter();
     let access = runtime.block_on(with_timeout(Box::pin(ClaimAccess::open(

@@ -2,11 +2,14 @@
 
 mod remote_parking;
 
+use std::collections::BTreeMap;
 use std::io::Write;
 use std::path::Path;
 use std::sync::Arc;
 
 use clap::{Args, Subcommand};
+use hookgate_control::CommandRecord;
+use hookgate_delivery::parking::command::{Command, CommandKind, Row};
 use hookgate_history::HistorySettings;
 use hookgate_net::proxy::Proxy;
 use hookgate_parking::any::ParkingSettings;
@@ -21,7 +24,11 @@ use remote_parking::ApiParking;
 use super::admin_client::{self, load_history_settings, load_running_config};
 use super::api::objects::{DESTINATIONS, ObjectCommand};
 use super::api::{self, ApiCommand as _, ApiOptions, OptionalApi};
+use super::audit;
 use super::{ConfigFile, EXIT_CONFIG, EXIT_FAILED, EXIT_OK, json_report, status};
+
+/// The maximum number of parked keys that one audit record names.
+const KEYS_PER_RECORD: usize = 100;
 
 /// The subcommands of `parked`.
 #[derive(Debug, Subcommand)]
@@ -232,6 +239,44 @@ impl WorkerLocator for ParkingLocation {
         Ok(client.map(|client| Arc::new(ApiParking(client)) as _))
     }
 
+    fn record(&self, command: &Command, keys: &[Row], err: &mut dyn Write) {
+        // The API has recorded its own changes.
+        if !matches!(self.remote_parking(), Ok(None)) {
+            return;
+        }
+        let mut keys_by_tenant = BTreeMap::<_, Vec<_>>::new();
+        for row in keys {
+            let tenant = row.source.split('/').nth(1);
+            keys_by_tenant
+                .entry(tenant)
+                .or_default()
+                .push(match command.what {
+                    CommandKind::Skip => format!("{} (event {})", row.key, row.first),
+                    _ => format!("{} (events: {})", row.key, row.events),
+                });
+        }
+        let action = match command.what {
+            CommandKind::List | CommandKind::Show => return,
+            CommandKind::Retry | CommandKind::Replay => "retry",
+            CommandKind::Stop => "stop",
+            CommandKind::Skip => "skip",
+            CommandKind::Drop => "drop",
+        };
+        let details = keys_by_tenant.iter().flat_map(|(tenant, keys)| {
+            keys.chunks(KEYS_PER_RECORD)
+                .map(|keys| (*tenant, keys.join(", ")))
+        });
+        let details: Vec<_> = details.collect();
+        let records = details.iter().map(|(tenant, detail)| CommandRecord {
+            who: &command.who,
+            action,
+            tenant: *tenant,
+            object: "parked",
+            detail,
+        });
+        audit::record(&self.file.config, &records.collect::<Vec<_>>(), err);
+    }
+
     fn parking(&self) -> Result<(ParkingSettings, Option<Proxy>), CommandError> {
         self.file.parking()
     }
@@ -304,21 +349,27 @@ pub(super) fn run_destinations(
     let NamedDestination { name, file } = named;
     if !api::destinations::is_requested(name, options, &file.config) {
         // A worker on this machine knows the API's destinations too, and needs no token of the API.
-        let run_command = |out: &mut dyn Write| match command {
-            DestinationsCommand::Test(_) => file
-                .plan()
-                .and_then(|plan| commands::test_destination(&plan, name, out)),
-            _ => commands::set_paused(
-                file,
-                name,
-                matches!(command, DestinationsCommand::Pause(_)),
-                out,
-            ),
+        let run_command = |out: &mut dyn Write, err: &mut dyn Write| {
+            if matches!(command, DestinationsCommand::Test(_)) {
+                return commands::test_destination(&file.plan()?, name, out);
+            }
+            let is_paused = matches!(command, DestinationsCommand::Pause(_));
+            commands::set_paused(file, name, is_paused, out)?;
+            let (tenant, own_name) = name.split_once('/').unzip();
+            let record = CommandRecord {
+                who: &commands::operator(None),
+                action: if is_paused { "pause" } else { "resume" },
+                tenant,
+                object: &format!("destinations/{}", own_name.unwrap_or(name)),
+                detail: "",
+            };
+            audit::record(&file.config, &[record], err);
+            Ok(())
         };
         if options.is_json() {
-            return json_report::run(true, out, |out, _| exit_code(run_command(out), err));
+            return json_report::run(true, out, |out, _| exit_code(run_command(out, err), err));
         }
-        let result = run_command(out);
+        let result = run_command(out, err);
         if result.is_ok() || !api::destinations::may_be_in_api(name, &file.config) {
             return exit_code(result, err);
         }

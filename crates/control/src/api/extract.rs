@@ -133,7 +133,7 @@ impl<T: DeserializeOwned, S: Sync> FromRequestParts<S> for QueryParameters<T> {
     }
 }
 
-fn parse_query<T: DeserializeOwned>(uri: &Uri) -> ApiResult<T> {
+pub(super) fn parse_query<T: DeserializeOwned>(uri: &Uri) -> ApiResult<T> {
     Query::try_from_uri(uri)
         .map(|Query(query)| query)
         .map_err(|error| {
@@ -265,6 +265,7 @@ pub(super) fn call(parts: &Parts, dry_run: Option<bool>) -> ApiResult<Call> {
         if_none_match: list(header::IF_NONE_MATCH),
         actor: actor(parts)?,
         is_dry_run: dry_run == Some(true),
+        plan: None,
         draft: None,
     })
 }
@@ -275,5 +276,31 @@ impl<S: Sync> FromRequestParts<S> for Call {
     async fn from_request_parts(parts: &mut Parts, _: &S) -> ApiResult<Self> {
         let DryRun { dry_run } = parse_query(&parts.uri)?;
         call(parts, dry_run)
+    }
+}
+
+#[derive(Deserialize, IntoParams)]
+#[serde(deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
+pub(super) struct PlanQuery {
+    /// Only validates the request, and responds as if it had made the change. The header `Hookgate-Plan` identifies the effect
+    /// on events, and is `none` if there is no such effect.
+    dry_run: Option<bool>,
+    /// The `Hookgate-Plan` of a dry run. If the effect would now be another, nothing is changed and the request gets 412.
+    plan: Option<String>,
+}
+
+/// A call that may destroy or reroute events, and can name the plan of its dry run.
+pub(super) struct PlannedCall(pub Call);
+
+impl<S: Sync> FromRequestParts<S> for PlannedCall {
+    type Rejection = ApiError;
+
+    async fn from_request_parts(parts: &mut Parts, _: &S) -> ApiResult<Self> {
+        let PlanQuery { dry_run, plan } = parse_query(&parts.uri)?;
+        Ok(Self(Call {
+            plan,
+            ..call(parts, dry_run)?
+        }))
     }
 }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use axum::Extension;
 use axum::extract::rejection::RawPathParamsRejection;
 use axum::extract::{MatchedPath, RawPathParams, Request, State};
-use axum::http::{HeaderMap, StatusCode, header};
+use axum::http::{HeaderMap, Method, StatusCode, header};
 use axum::middleware::Next;
 use axum::response::Response;
 
@@ -117,6 +117,12 @@ fn is_name(text: &str) -> bool {
             .all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte))
 }
 
+/// The dry run of a removal only reads, and the console's pages make it whenever they are shown.
+fn is_change(request: &Request, route: &str) -> bool {
+    let is_removal = request.method() == Method::DELETE || route.ends_with("/parked");
+    !(request.method().is_safe() || (is_removal && request.uri().query() == Some("dry_run=true")))
+}
+
 pub(super) async fn guard(
     State(state): State<Arc<ApiState>>,
     Extension(caller): Extension<Caller>,
@@ -141,7 +147,7 @@ pub(super) async fn guard(
     if let Some(tenant) = &actor.tenant {
         state
             .throttles
-            .admit_tenant(tenant, !request.method().is_safe(), is_console)?;
+            .admit_tenant(tenant, is_change(&request, route.as_str()), is_console)?;
     }
     // The file may give a global destination any name, and the provider names an account.
     let names = names.ok().filter(|names| {

@@ -13,11 +13,12 @@ use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
 use super::destinations::check_deletion;
-use super::extract::{DryRun, JsonBody, Preconditions};
+use super::effects::{self, Change, change_as_planned};
+use super::extract::{DryRun, JsonBody, PlanQuery, PlannedCall, Preconditions};
 use super::reply;
-use super::route_change::change_route;
 use super::state::ApiState;
 use crate::access::Actor;
+use crate::model::document::is_shared;
 use crate::operations::Control;
 use crate::operations::call::{Call, ManagedBy, Outcome};
 use crate::operations::objects::TenantObject as _;
@@ -37,6 +38,42 @@ pub(super) fn routes() -> OpenApiRouter<Arc<ApiState>> {
         ))
         .routes(routes!(list_routes))
         .routes(routes!(get_route, put_route, delete_route))
+}
+
+/// Names the changes to one kind of object that may affect events.
+trait AffectsEvents {
+    fn replacement(&self, name: String) -> Option<Change>;
+    fn deletion(name: String) -> Change;
+}
+
+impl AffectsEvents for SourceSettings {
+    fn replacement(&self, name: String) -> Option<Change> {
+        (!is_shared(self)).then_some(Change::UnshareSource(name))
+    }
+
+    fn deletion(name: String) -> Change {
+        Change::DeleteSource(name)
+    }
+}
+
+impl AffectsEvents for DestinationSettings {
+    fn replacement(&self, _: String) -> Option<Change> {
+        None
+    }
+
+    fn deletion(name: String) -> Change {
+        Change::DeleteDestination(name)
+    }
+}
+
+impl AffectsEvents for RouteSettings {
+    fn replacement(&self, name: String) -> Option<Change> {
+        Some(Change::PutRoute(name, Some(self.clone())))
+    }
+
+    fn deletion(name: String) -> Change {
+        Change::PutRoute(name, None)
+    }
 }
 
 /// Defines the response types and the four handlers of one kind of object.
@@ -110,7 +147,7 @@ macro_rules! object_routes {
         /// Creates the object, or replaces all of its settings.
         #[utoipa::path(
             put, path = $item, tag = $tag, request_body = $settings,
-            params(("tenant" = String, Path), ("name" = String, Path), DryRun, Preconditions),
+            params(("tenant" = String, Path), ("name" = String, Path), PlanQuery, Preconditions),
             responses(
                 (status = OK, description = "The object existed", body = $view, headers(("ETag" = String))),
                 (status = CREATED, description = "The object is new", body = $view, headers(("ETag" = String))),
@@ -119,41 +156,44 @@ macro_rules! object_routes {
         async fn $put(
             State(state): State<Arc<ApiState>>,
             Path((tenant, name)): Path<(String, String)>,
-            call: Call,
+            PlannedCall(call): PlannedCall,
             JsonBody(settings): JsonBody<$settings>,
         ) -> ApiResult<Response> {
             let (key, plugin) = (name.clone(), settings.plugin().map(str::to_owned));
-            let route = settings.as_route().cloned();
+            let change = settings.replacement(name.clone());
             let operation = move |control: &Control, call: &Call, tenant: &str| control.put_object(call, tenant, &key, &settings);
-            let outcome = if $settings::IS_ROUTE {
-                Box::pin(change_route(&state, call, &tenant, name.clone(), route, operation)).await?
+            let (outcome, plan) = if $settings::IS_ROUTE {
+                change_as_planned(&state, call, &tenant, change, operation).await?
             } else {
-                state.change_with_plugin(call, &tenant, plugin, operation).await?
+                let mut plan = Box::pin(effects::plan(&state, &call, &tenant, change)).await?;
+                let mut outcome = state.change_with_plugin(call, &tenant, plugin, operation).await?;
+                outcome.warnings.append(&mut plan.warnings);
+                (outcome, plan)
             };
-            Ok(reply::object(outcome, |outcome| $view::of(&state, tenant, name, outcome)))
+            Ok(plan.label(reply::object(outcome, |outcome| $view::of(&state, tenant, name, outcome))))
         }
 
         /// Deletes the object.
         #[utoipa::path(
             delete, path = $item, tag = $tag,
-            params(("tenant" = String, Path), ("name" = String, Path), DryRun, Preconditions),
+            params(("tenant" = String, Path), ("name" = String, Path), PlanQuery, Preconditions),
             responses((
                 status = NO_CONTENT, description = "The object has been deleted",
                 headers(("Hookgate-Warnings" = String, description = "The warnings as a JSON array of `Finding`, if there are any"))
             )),
         )]
-        async fn $delete(State(state): State<Arc<ApiState>>, Path((tenant, name)): Path<(String, String)>, call: Call) -> ApiResult<Response> {
+        async fn $delete(
+            State(state): State<Arc<ApiState>>,
+            Path((tenant, name)): Path<(String, String)>,
+            PlannedCall(call): PlannedCall,
+        ) -> ApiResult<Response> {
             if $settings::IS_DESTINATION {
                 check_deletion(&state, &call, &tenant, &name).await?;
             }
-            let key = name.clone();
-            let operation = move |control: &Control, call: &Call, tenant: &str| control.delete_object::<$settings>(call, tenant, &key);
-            let outcome = if $settings::IS_ROUTE {
-                Box::pin(change_route(&state, call, &tenant, name, None, operation)).await?
-            } else {
-                state.change(call, &tenant, operation).await?
-            };
-            Ok(reply::no_content(&outcome.warnings))
+            let change = $settings::deletion(name.clone());
+            let operation = move |control: &Control, call: &Call, tenant: &str| control.delete_object::<$settings>(call, tenant, &name);
+            let (outcome, plan) = change_as_planned(&state, call, &tenant, Some(change), operation).await?;
+            Ok(plan.label(reply::no_content(&outcome.warnings)))
         }
     };
 }

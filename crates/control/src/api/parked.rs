@@ -1,6 +1,7 @@
 //! The routes that list and change parked keys.
 //!
-//! The audit record of a change is written first, so no change lacks one.
+//! A change starts with a dry run, and then applies only to the keys that are still as that has found them. The audit record is
+//! written in between, so no change lacks one.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -17,13 +18,15 @@ use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
-use super::extract::{DryRun, JsonBody, ListQuery, Paging, QueryParameters, split_query};
+use super::extract::{
+    JsonBody, ListQuery, Paging, PlanQuery, PlannedCall, QueryParameters, split_query,
+};
+use super::plan::Plan;
 use super::reply;
 use super::scoped::Scoped;
 use super::state::ApiState;
 use crate::host::Host;
-use crate::host::delivery::{ParkedAction, ParkedEvent, ParkedPage, ParkedRequest};
-use crate::operations::call::Call;
+use crate::host::delivery::{ParkedAction, ParkedEvent, ParkedKey, ParkedPage, ParkedRequest};
 use crate::operations::scope::check_terms;
 use crate::problem::{ApiError, ApiResult};
 use crate::time::{JobRate, SearchTime};
@@ -186,10 +189,45 @@ async fn scan(host: Arc<dyn Host>, mut request: ParkedRequest) -> ApiResult<Park
     }
 }
 
-async fn parked_page_response(tenant: &Scoped, request: ParkedRequest) -> ApiResult<Response> {
-    let mut page = tenant
-        .with_delivery_host(|host| scan(host, request))
-        .await?;
+/// Repeats a dry run for real, on the keys that it has `found`.
+async fn apply(
+    host: Arc<dyn Host>,
+    request: ParkedRequest,
+    found: ParkedPage,
+) -> ApiResult<ParkedPage> {
+    let mut request = ParkedRequest {
+        is_dry_run: false,
+        confirmed: Some(found.items.iter().map(|key| key.target.clone()).collect()),
+        ..request
+    };
+    let mut changed = ParkedPage {
+        items: Vec::new(),
+        ..found
+    };
+    loop {
+        let page = host.run_parked_request(request.clone()).await?;
+        changed.items.extend(page.items);
+        changed.spared.extend(page.spared);
+        if page.next.is_none() || (changed.next.is_some() && page.next >= changed.next) {
+            return Ok(changed);
+        }
+        request.after = page.next;
+    }
+}
+
+/// Describes the keys of a change for the audit log.
+fn describe(action: ParkedAction, keys: &[ParkedKey]) -> String {
+    let describe_key = |key: &ParkedKey| match (action, key.events.first()) {
+        (ParkedAction::Skip, Some(event)) => {
+            let destination = event.destination.as_deref().unwrap_or("all destinations");
+            format!("{} (event {} at {destination})", key.key, event.id)
+        }
+        _ => format!("{} (events: {})", key.key, key.count),
+    };
+    keys.iter().map(describe_key).collect::<Vec<_>>().join(", ")
+}
+
+fn page_response(tenant: &Scoped, mut page: ParkedPage) -> ApiResult<Response> {
     page.next = page
         .next
         .map(|key| tenant.scope.encrypt_cursor(&key))
@@ -242,7 +280,8 @@ async fn list_parked_keys(
         has_records: options.records == Some(true),
         ..filter.restrict_to(&tenant, paging.after)?
     };
-    parked_page_response(&tenant, request).await
+    let page = tenant.with_delivery_host(|host| scan(host, request));
+    page_response(&tenant, page.await?)
 }
 
 /// Lists the parked keys of all tenants.
@@ -253,12 +292,12 @@ async fn list_all_parked_keys(all: Scoped, query: KeyQuery) -> ApiResult<Respons
 
 /// Retries parked keys, stops their retry, or removes their events.
 #[utoipa::path(
-    post, path = "/tenants/{tenant}/parked", tag = "parked", params(("tenant" = String, Path), DryRun), request_body = ParkedChange,
+    post, path = "/tenants/{tenant}/parked", tag = "parked", params(("tenant" = String, Path), PlanQuery), request_body = ParkedChange,
     responses((status = OK, description = "The keys that were changed", body = ParkedPage)),
 )]
 async fn change_parked_keys(
     tenant: Scoped,
-    call: Call,
+    PlannedCall(call): PlannedCall,
     JsonBody(change): JsonBody<ParkedChange>,
 ) -> ApiResult<Response> {
     let (actor, reason) = tenant.scope.author_and_reason(change.reason)?;
@@ -297,7 +336,7 @@ async fn change_parked_keys(
         action: Some(change.action),
         skips_whole_event: change.whole_event == Some(true),
         is_total_rate: change.total_rate.is_some(),
-        is_dry_run: call.is_dry_run,
+        is_dry_run: true,
         rate: rate.map_or(0, |rate| rate.per_second),
         actor,
         reason,
@@ -319,22 +358,37 @@ async fn change_parked_keys(
         ParkedAction::Skip => "skip",
         ParkedAction::Drop => "drop",
     };
-    if !call.is_dry_run {
-        tenant.audit(action, "parked".into()).await?;
+    let mut page = tenant
+        .with_delivery_host(|host| scan(host, request.clone()))
+        .await?;
+    let plan = Plan::of_facts(
+        page.items
+            .iter()
+            .map(|key| format!("{action} {}", key.target)),
+    );
+    plan.check(&call)?;
+    if !call.is_dry_run && !page.items.is_empty() {
+        let detail = describe(change.action, &page.items);
+        tenant
+            .audit_in_detail(&tenant.scope.tenant, action, "parked".into(), detail)
+            .await?;
+        page = tenant
+            .with_delivery_host(|host| apply(host, request, page))
+            .await?;
     }
-    let response = parked_page_response(&tenant, request).await?;
+    let response = plan.label(page_response(&tenant, page)?);
     let warning = rate.and_then(JobRate::warning);
     Ok(reply::with_warnings(response, warning.as_slice()))
 }
 
 /// Retries the parked keys of all tenants, stops their retry, or removes their events.
 #[utoipa::path(
-    post, path = "/parked", tag = "parked", params(DryRun), request_body = ParkedChange,
+    post, path = "/parked", tag = "parked", params(PlanQuery), request_body = ParkedChange,
     responses((status = OK, description = "The keys that were changed", body = ParkedPage)),
 )]
 async fn change_any_parked_keys(
     all: Scoped,
-    call: Call,
+    call: PlannedCall,
     change: JsonBody<ParkedChange>,
 ) -> ApiResult<Response> {
     change_parked_keys(all, call, change).await

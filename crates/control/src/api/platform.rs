@@ -1,4 +1,4 @@
-//! The routes that belong to no tenant: providers, tokens, the audit log and encryption keys.
+//! The routes that belong to no tenant: providers, tokens and encryption keys.
 
 use std::sync::Arc;
 
@@ -20,7 +20,6 @@ use crate::operations::call::Call;
 use crate::operations::keys::KeyUsage;
 use crate::operations::tokens::{NewToken, TokenSettings};
 use crate::problem::{ApiError, ApiResult};
-use crate::store::audit::AuditRecord;
 use crate::store::tokens::Token;
 
 pub(super) fn routes() -> OpenApiRouter<Arc<ApiState>> {
@@ -31,7 +30,6 @@ pub(super) fn routes() -> OpenApiRouter<Arc<ApiState>> {
         .routes(routes!(get_provider))
         .routes(routes!(list_tokens, create_token))
         .routes(routes!(revoke_token))
-        .routes(routes!(list_audit_records))
         .routes(routes!(list_encryption_keys))
         .routes(routes!(reencrypt))
 }
@@ -60,14 +58,6 @@ struct ProviderNames {
 #[derive(Serialize, ToSchema)]
 struct TokenList {
     items: Vec<Token>,
-    /// The value of `after` for the next page, if there is one.
-    next: Option<String>,
-}
-
-/// One page of the audit log.
-#[derive(Serialize, ToSchema)]
-struct AuditList {
-    items: Vec<AuditRecord>,
     /// The value of `after` for the next page, if there is one.
     next: Option<String>,
 }
@@ -174,23 +164,6 @@ async fn revoke_token(
         .run(move |control| control.revoke_token(&call, &id))
         .await?;
     Ok(StatusCode::NO_CONTENT)
-}
-
-/// Lists the changes, newest first.
-#[utoipa::path(get, path = "/audit", tag = "audit", params(TenantFilter, Paging), responses((status = OK, description = "One page", body = AuditList)))]
-async fn list_audit_records(
-    State(state): State<Arc<ApiState>>,
-    ListQuery(query, paging): ListQuery<TenantFilter>,
-) -> ApiResult<Response> {
-    let cursor = paging.cursor()?.unwrap_or(u64::MAX);
-    let read_page = state.run(move |control| {
-        let read_items = |limit| {
-            control.with_store(|store| store.audit(query.tenant.as_deref(), cursor, limit as u64))
-        };
-        paging.read(read_items, |last| last.id.to_string())
-    });
-    let (items, next) = read_page.await?;
-    Ok(reply::json(StatusCode::OK, &AuditList { items, next }))
 }
 
 /// Lists the encryption keys, with the number of tenants that each one encrypts.

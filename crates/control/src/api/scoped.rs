@@ -110,22 +110,23 @@ impl Scoped {
 
     /// Writes an audit record. `object` is a path below the tenant.
     pub async fn audit(&self, action: &'static str, object: String) -> ApiResult<()> {
-        self.audit_for_tenant(&self.scope.tenant, action, object)
+        self.audit_in_detail(&self.scope.tenant, action, object, String::new())
             .await
     }
 
-    /// Like [`Self::audit`], for a tenant that is not in the request's path.
-    pub async fn audit_for_tenant(
+    /// Like [`Self::audit`], with a description. The tenant need not be that of the request's path.
+    pub async fn audit_in_detail(
         &self,
         tenant: &str,
         action: &'static str,
         object: String,
+        detail: String,
     ) -> ApiResult<()> {
         let actor = self.scope.actor.clone();
         let tenant = (!tenant.is_empty()).then(|| tenant.to_owned());
         let record = self
             .state
-            .run(move |control| control.record(&actor, action, tenant.as_deref(), object));
+            .run(move |control| control.record(&actor, action, tenant.as_deref(), object, detail));
         record.await
     }
 

@@ -17,6 +17,16 @@ use crate::problem::{ApiResult, ProblemDetails};
 /// Starts, verifies and ends sessions. An error with the status 401 means that the visitor must sign in again.
 pub struct SignIn<'a>(pub(super) &'a Arc<ApiState>);
 
+fn message_purpose(actor: &Actor) -> String {
+    let Actor {
+        id, name, tenant, ..
+    } = actor;
+    format!(
+        "message/{id}/{}/{name}",
+        tenant.as_deref().unwrap_or_default()
+    )
+}
+
 impl SignIn<'_> {
     /// Runs an operation on a ticket, unless the ticket is known to have ended.
     async fn with_ticket<T: Send + 'static>(
@@ -88,6 +98,18 @@ impl SignIn<'_> {
             Some(settings) => Ok(settings.actor(headers, peer)?),
             None => Ok(None),
         }
+    }
+
+    /// Encrypts a message that a visitor's browser carries to the next page.
+    pub fn seal(&self, actor: &Actor, text: &str) -> Option<String> {
+        let keys = &self.0.control.host.settings().keys;
+        keys.encrypt_text(&message_purpose(actor), text).ok()
+    }
+
+    /// Reverses [`Self::seal`], for the same visitor.
+    pub fn unseal(&self, actor: &Actor, sealed: &str) -> Option<String> {
+        let keys = &self.0.control.host.settings().keys;
+        keys.decrypt_text(&message_purpose(actor), sealed)
     }
 
     /// Ends a session at all gateways. One that has already ended is no error.

@@ -11,12 +11,15 @@ use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
-use super::extract::{DryRun, JsonBody, Paging, Preconditions, QueryParameters};
+use super::effects::{Change, change_as_planned};
+use super::extract::{
+    DryRun, JsonBody, Paging, PlanQuery, PlannedCall, Preconditions, QueryParameters,
+};
 use super::state::ApiState;
 use super::{former_tenant, reply};
 use crate::operations::call::{Call, Outcome};
 use crate::operations::routing::{RoutingSettings, TenantRouting};
-use crate::operations::tenants::{Tenant, TenantSettings};
+use crate::operations::tenants::{RequestedState, Tenant, TenantSettings};
 use crate::problem::{ApiResult, Finding};
 
 pub(super) fn routes() -> OpenApiRouter<Arc<ApiState>> {
@@ -39,13 +42,27 @@ struct TenantList {
 #[derive(Serialize, ToSchema)]
 struct TenantLimits {
     settings: Limits,
+    /// The values that apply where the tenant has none.
+    defaults: Limits,
     /// After a change: the problems that did not prevent it.
     warnings: Vec<Finding>,
 }
 
-fn limits_response(outcome: Outcome<Limits>) -> Response {
+fn with_warnings(
+    Outcome {
+        mut value,
+        warnings,
+        ..
+    }: Outcome<Tenant>,
+) -> Tenant {
+    value.warnings.extend(warnings);
+    value
+}
+
+fn limits_response(state: &ApiState, outcome: Outcome<Limits>) -> Response {
     reply::object(outcome, |outcome| TenantLimits {
         settings: outcome.value,
+        defaults: state.control.host.default_limits(),
         warnings: outcome.warnings,
     })
 }
@@ -84,7 +101,7 @@ async fn get_tenant(
 
 /// Creates, pauses, disables or resumes a tenant, or sets its display name.
 #[utoipa::path(
-    put, path = "/tenants/{tenant}", tag = "tenants", params(("tenant" = String, Path), DryRun, Preconditions), request_body = TenantSettings,
+    put, path = "/tenants/{tenant}", tag = "tenants", params(("tenant" = String, Path), PlanQuery, Preconditions), request_body = TenantSettings,
     responses(
         (status = OK, description = "The tenant existed", body = Tenant, headers(("ETag" = String))),
         (status = CREATED, description = "The tenant is new", body = Tenant, headers(("ETag" = String))),
@@ -93,33 +110,43 @@ async fn get_tenant(
 async fn put_tenant(
     State(state): State<Arc<ApiState>>,
     Path(tenant): Path<String>,
-    call: Call,
+    PlannedCall(call): PlannedCall,
     JsonBody(settings): JsonBody<TenantSettings>,
 ) -> ApiResult<Response> {
     let former_state = former_tenant::find(&state, &tenant).await?;
-    let change = state.change(call, &tenant, move |control, call, tenant| {
-        control.put_tenant(call, tenant, &settings, former_state)
-    });
-    Ok(reply::object(change.await?, |outcome| outcome.value))
+    let change =
+        matches!(settings.state, Some(RequestedState::Disabled)).then_some(Change::DisableTenant);
+    let change = change_as_planned(
+        &state,
+        call,
+        &tenant,
+        change,
+        move |control, call, tenant| control.put_tenant(call, tenant, &settings, former_state),
+    );
+    let (outcome, plan) = change.await?;
+    Ok(plan.label(reply::object(outcome, with_warnings)))
 }
 
 /// Deletes a tenant of the API or one that has been removed from the configuration file, and starts a job that removes its events.
 #[utoipa::path(
-    delete, path = "/tenants/{tenant}", tag = "tenants", params(("tenant" = String, Path), DryRun, Preconditions),
+    delete, path = "/tenants/{tenant}", tag = "tenants", params(("tenant" = String, Path), PlanQuery, Preconditions),
     responses((status = ACCEPTED, description = "The job has started", body = Tenant)),
 )]
 async fn delete_tenant(
     State(state): State<Arc<ApiState>>,
     Path(tenant): Path<String>,
-    call: Call,
+    PlannedCall(call): PlannedCall,
 ) -> ApiResult<Response> {
     let former_state = former_tenant::find(&state, &tenant).await?;
-    let outcome = state
-        .change(call, &tenant, move |control, call, tenant| {
-            control.delete_tenant(call, tenant, former_state)
-        })
-        .await?;
-    Ok(reply::json(StatusCode::ACCEPTED, &outcome.value))
+    let change = change_as_planned(
+        &state,
+        call,
+        &tenant,
+        Some(Change::DeleteTenant),
+        move |control, call, tenant| control.delete_tenant(call, tenant, former_state),
+    );
+    let (outcome, plan) = change.await?;
+    Ok(plan.label(reply::json(StatusCode::ACCEPTED, &with_warnings(outcome))))
 }
 
 /// Returns a tenant's own limits.
@@ -131,28 +158,33 @@ async fn get_limits(
     State(state): State<Arc<ApiState>>,
     Path(tenant): Path<String>,
 ) -> ApiResult<Response> {
-    Ok(limits_response(
-        state
-            .run(move |control| control.get_limits(&tenant))
-            .await?,
-    ))
+    let outcome = state
+        .run(move |control| control.get_limits(&tenant))
+        .await?;
+    Ok(limits_response(&state, outcome))
 }
 
 /// Replaces a tenant's own limits.
 #[utoipa::path(
-    put, path = "/tenants/{tenant}/limits", tag = "tenants", params(("tenant" = String, Path), DryRun, Preconditions), request_body = Limits,
+    put, path = "/tenants/{tenant}/limits", tag = "tenants", params(("tenant" = String, Path), PlanQuery, Preconditions), request_body = Limits,
     responses((status = OK, description = "The limits", body = TenantLimits, headers(("ETag" = String)))),
 )]
 async fn put_limits(
     State(state): State<Arc<ApiState>>,
     Path(tenant): Path<String>,
-    call: Call,
+    PlannedCall(call): PlannedCall,
     JsonBody(settings): JsonBody<Limits>,
 ) -> ApiResult<Response> {
-    let change = state.change(call, &tenant, move |control, call, tenant| {
-        control.put_limits(call, tenant, &settings)
-    });
-    Ok(limits_response(change.await?))
+    let change = Some(Change::PutLimits(settings.clone()));
+    let change = change_as_planned(
+        &state,
+        call,
+        &tenant,
+        change,
+        move |control, call, tenant| control.put_limits(call, tenant, &settings),
+    );
+    let (outcome, plan) = change.await?;
+    Ok(plan.label(limits_response(&state, outcome)))
 }
 
 /// Returns the handling of a tenant's events whose type has no route.

@@ -1,19 +1,21 @@
 //! The routes that try a route or a destination on a tenant's recent events, without saving it or sending anything.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use axum::extract::{Path, State};
+use axum::extract::{FromRequestParts, Path, State};
 use axum::http::StatusCode;
+use axum::http::request::Parts;
 use axum::response::Response;
-use hookgate_schema::{DestinationSettings, RouteSettings};
+use hookgate_schema::{DestinationSettings, RouteSettings, Unmatched};
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
-use super::extract::{DryRun, JsonBody, Preconditions};
+use super::extract::{self, DryRun, JsonBody, Preconditions, parse_query, split_query};
 use super::reply;
 use super::scoped::Scoped;
 use super::state::ApiState;
@@ -22,7 +24,7 @@ use crate::model::document::TenantDocument;
 use crate::operations::call::Call;
 use crate::operations::events::{self, Event};
 use crate::operations::objects::TenantObject;
-use crate::problem::{ApiResult, Finding};
+use crate::problem::{ApiError, ApiResult, Finding};
 
 const MAX_EVENTS: usize = 20;
 
@@ -56,6 +58,12 @@ pub struct TriedEvent {
     pub routes: Vec<RoutePreview>,
     /// The first 3 requests for the destination that is tried, if a route selects it.
     pub destination: Option<DestinationPreview>,
+    /// For a route: whether none of the routes matches, and the event would be skipped.
+    #[serde(default)]
+    pub skipped: bool,
+    /// For a route: whether none of the routes matches, and the event would park its key.
+    #[serde(default)]
+    pub parked: bool,
     /// The reason why there is no result, such as a payload that is not stored.
     pub error: Option<String>,
 }
@@ -94,6 +102,7 @@ async fn run<T: TenantObject + Send + 'static>(
     call: Call,
     name: String,
     settings: T,
+    unmatched: Option<TriedUnmatched>,
 ) -> ApiResult<Response> {
     let tenant_name = &tenant.scope.tenant;
     let full_name = format!("{tenant_name}/{name}");
@@ -101,9 +110,16 @@ async fn run<T: TenantObject + Send + 'static>(
     // As for a change, the lock keeps one tenant from taking all permits.
     let guard = state.lock_tenant(tenant_name).await?;
     let key = tenant_name.clone();
-    let draft = state.run(move |control| control.draft_object(call, &key, &name, &settings));
-    let draft = draft.await?;
+    let object = name.clone();
+    let draft = state.run(move |control| control.draft_object(call, &key, &object, &settings));
+    let mut draft = draft.await?;
     drop(guard);
+    draft.value.unmatched = match unmatched {
+        None => draft.value.unmatched,
+        Some(TriedUnmatched::Skip) => Some(Unmatched::Skip),
+        Some(TriedUnmatched::Park) => Some(Unmatched::Park),
+        Some(TriedUnmatched::Default) => None,
+    };
 
     let recent =
         tenant.with_history(|store, scope| events::recent_events(store, scope, MAX_EVENTS));
@@ -115,7 +131,9 @@ async fn run<T: TenantObject + Send + 'static>(
         if tenant.scope.is_restricted() {
             event_preview.restrict_to(std::slice::from_ref(&full_name));
         }
-        event_preview.routes.retain(|route| !route.global);
+        event_preview
+            .routes
+            .retain(|route| !route.global && (!T::IS_ROUTE || route.name == name));
         let mut selected_destinations = event_preview.destinations.into_iter();
         let mut destination =
             selected_destinations.find(|other| is_shown && other.name == full_name);
@@ -126,6 +144,8 @@ async fn run<T: TenantObject + Send + 'static>(
             event,
             routes: event_preview.routes,
             destination,
+            skipped: T::IS_ROUTE && event_preview.skipped,
+            parked: T::IS_ROUTE && event_preview.parked,
             error: event_preview.error,
         });
         let now = Instant::now();
@@ -133,24 +153,77 @@ async fn run<T: TenantObject + Send + 'static>(
             break;
         }
     }
-    let warnings = draft.warnings;
+    let mut warnings = draft.warnings;
+    let parked: Vec<_> = items.iter().filter(|tried| tried.parked).collect();
+    if !parked.is_empty() {
+        let sources: BTreeSet<_> = parked
+            .iter()
+            .map(|tried| format!("`{}`", tried.event.source))
+            .collect();
+        warnings.push(Finding {
+            field: String::new(),
+            message: format!(
+                "no route would match {} of these events, so events like them would be parked, from: {}",
+                parked.len(),
+                Vec::from_iter(sources).join(", ")
+            ),
+            hint: Some("add a route for them first".into()),
+        });
+    }
     Ok(reply::json(StatusCode::OK, &Trial { items, warnings }))
 }
 
-/// Validates a route as `PUT` would, and shows which of the tenant's recent events it selects. Nothing is saved.
+#[derive(Clone, Copy, Deserialize, ToSchema)]
+#[serde(rename_all = "lowercase")]
+enum TriedUnmatched {
+    Skip,
+    Park,
+    Default,
+}
+
+#[derive(Deserialize, utoipa::IntoParams)]
+#[into_params(parameter_in = Query)]
+struct RouteTrialOptions {
+    /// The tenant's setting `unmatched` to try together with the route. Without it, the stored setting applies.
+    #[param(inline)]
+    unmatched: Option<TriedUnmatched>,
+}
+
+/// The query and the preconditions of a route's trial.
+struct RouteTrialCall(Call, RouteTrialOptions);
+
+impl<S: Sync> FromRequestParts<S> for RouteTrialCall {
+    type Rejection = ApiError;
+
+    async fn from_request_parts(parts: &mut Parts, _: &S) -> ApiResult<Self> {
+        let (options, others) = split_query(&parts.uri, &["unmatched"])?;
+        parse_query::<DryRun>(&others)?;
+        Ok(Self(extract::call(parts, None)?, options))
+    }
+}
+
+/// Validates a route as `PUT` would, and shows what the tenant's routes would then do with its recent events. Nothing is saved.
 #[utoipa::path(
     post, path = "/tenants/{tenant}/routes/{name}/preview", tag = "routes", request_body = RouteSettings,
-    params(("tenant" = String, Path), ("name" = String, Path), DryRun, Preconditions),
+    params(("tenant" = String, Path), ("name" = String, Path), RouteTrialOptions, DryRun, Preconditions),
     responses((status = OK, description = "The results", body = Trial)),
 )]
 async fn try_route(
     State(state): State<Arc<ApiState>>,
     tenant: Scoped,
     Path((_, name)): Path<(String, String)>,
-    call: Call,
+    RouteTrialCall(call, options): RouteTrialCall,
     JsonBody(settings): JsonBody<RouteSettings>,
 ) -> ApiResult<Response> {
-    Box::pin(run(&state, &tenant, call, name, settings)).await
+    Box::pin(run(
+        &state,
+        &tenant,
+        call,
+        name,
+        settings,
+        options.unmatched,
+    ))
+    .await
 }
 
 /// Validates a destination as `PUT` would, and shows its requests for the tenant's recent events. If routes name it, they
@@ -167,5 +240,5 @@ async fn try_destination(
     call: Call,
     JsonBody(settings): JsonBody<DestinationSettings>,
 ) -> ApiResult<Response> {
-    Box::pin(run(&state, &tenant, call, name, settings)).await
+    Box::pin(run(&state, &tenant, call, name, settings, None)).await
 }

@@ -206,6 +206,7 @@ async fn validate_changes(
         if_match: None,
         if_none_match: None,
         is_dry_run: true,
+        plan: None,
         draft: Some(Mutex::default()),
     };
     let validation = state.change(call, &tenant, move |control, call, tenant| {

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use async_trait::async_trait;
 use hookgate_config::problem::Problem;
+use hookgate_schema::Limits;
 use hookgate_schema::api::Timestamp;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -55,6 +56,11 @@ pub trait DeliveryHost {
 
     /// Returns the latest measurement of a tenant's usage, without the history. `limits` has the tenant's own limits.
     fn usage(&self, tenant: &str, limits: serde_json::Value) -> Usage;
+
+    /// Returns the limits that apply where a tenant has none.
+    fn default_limits(&self) -> Limits {
+        Limits::default()
+    }
 
     /// Pauses or resumes a destination for all workers.
     async fn set_paused(&self, name: &str, is_paused: bool) -> Result<(), DeliveryError>;
@@ -273,6 +279,8 @@ pub struct ParkedRequest {
     pub actor: String,
     /// The reason for the change, for the audit record.
     pub reason: String,
+    /// Selects only the keys whose [`ParkedKey::target`] is still one of these.
+    pub confirmed: Option<BTreeSet<String>>,
 }
 
 /// One page of parked keys. A page can be empty although more follow.
@@ -305,6 +313,14 @@ pub struct ParkedKey {
     /// The position of its first event in the queue.
     #[serde(default)]
     pub sequence: String,
+    /// The first event's `ce-subject`, which is the percent-encoded ordering key.
+    pub subject: Option<String>,
+    /// The destinations for which the key is parked alone.
+    #[serde(default)]
+    pub destinations: Vec<String>,
+    /// Identifies the events on which the request's action acts.
+    #[serde(skip)]
+    pub target: String,
     /// Its first events, in order. Only a request for one key returns more than one, or their bodies.
     pub events: Vec<ParkedEvent>,
     /// The items that `skip` has removed from the first event. Their destinations still get its other items.
@@ -357,6 +373,8 @@ pub struct ParkedEvent {
 pub struct RouteCoverage {
     /// Whether `worker.unmatched` is `skip`.
     pub skips_by_default: bool,
+    /// The names of the sources that have no route.
+    pub unrouted: BTreeSet<String>,
     /// One for each source at which an event of an unrouted type would park its key.
     pub warnings: Vec<Problem>,
 }

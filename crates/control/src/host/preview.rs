@@ -29,6 +29,9 @@ pub struct EventPreview {
     /// Whether no route matches, and the event would be skipped instead of parked.
     #[serde(default)]
     pub skipped: bool,
+    /// Whether no route matches, and the event would park its key.
+    #[serde(default)]
+    pub parked: bool,
     /// The reason why there is no preview, such as a payload that is not stored.
     pub error: Option<String>,
 }

@@ -19,7 +19,8 @@ use super::{remove_nulls, to_json};
 #[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct TenantDocument {
-    pub(crate) limits: Limits,
+    /// The tenant's own limits.
+    pub limits: Limits,
     pub(crate) sources: BTreeMap<String, SourceSettings>,
     pub(crate) destinations: BTreeMap<String, DestinationSettings>,
     pub(crate) routes: BTreeMap<String, RouteSettings>,

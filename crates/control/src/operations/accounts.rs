@@ -1,9 +1,11 @@
 //! Binds the accounts of shared sources to tenants, and replays the events that arrived before a binding.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::{BTreeSet, HashMap, HashSet};
 
 use hookgate_config::problem::{KeyPath, Problem};
-use hookgate_history::{AccountEvents, HistoryStore, Order, ReplayRequest, SeenAccount};
+use hookgate_history::{
+    AccountEvents, Filter, HistoryStore, MAX_PAGE, Order, ReplayRequest, SeenAccount,
+};
 use hookgate_message::Name;
 use hookgate_schema::api::Timestamp;
 use hookgate_schema::parse_account;
@@ -96,6 +98,9 @@ pub struct EarlierEvents {
     pub too_old: u64,
     /// The number of them that the tenant has from an earlier replay. Another replay sends them again.
     pub already_replayed: u64,
+    /// The other tenants that have got events of the account from a replay. Those events are not copied again.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub copied_to: BTreeSet<String>,
     /// False if there are more than the 10000 that one request can replay.
     pub is_complete: bool,
     /// The events that are left out, and the problems with the tenant's routes for the source.
@@ -120,9 +125,13 @@ impl EarlierEvents {
         ];
         let total = self.events;
         let reasons = reasons.into_iter().filter(|(count, _)| *count > 0);
-        reasons.map(move |(count, reason)| {
+        let copies = self.copied_to.iter().map(|tenant| {
+            format!("earlier events of the account have already been copied to `{tenant}`, and each event is copied to only one tenant")
+        });
+        let reasons = reasons.map(move |(count, reason)| {
             format!("{count} of the {total} earlier events cannot be replayed, because {reason}")
-        })
+        });
+        reasons.chain(copies)
     }
 }
 
@@ -178,6 +187,11 @@ impl AccountPath {
         self.events.since = times.map(|deletion| deletion.former.deleted_at).max();
     }
 
+    /// Returns the filter for the account's events at the owner of its source.
+    pub fn originals_filter(&self) -> Filter {
+        self.events.originals_filter()
+    }
+
     fn account(&self) -> Account {
         Account::new(&self.tenant, &self.source, &self.events.account)
     }
@@ -218,12 +232,39 @@ impl AccountPath {
             too_old: counts.too_old,
             without_body: counts.without_body,
             already_replayed: counts.copied,
+            copied_to: if is_owner {
+                BTreeSet::new()
+            } else {
+                self.other_recipients(store, &events)?
+            },
             is_complete: is_owner || counts.is_complete,
             warnings: Vec::new(),
         };
         let warning = |message| Problem::warning(KeyPath::default(), message).into();
         earlier.warnings = earlier.omissions().map(warning).collect();
         Ok(earlier)
+    }
+
+    /// Returns the other tenants that have the latest copies of the account's events.
+    fn other_recipients(
+        &self,
+        store: &mut HistoryStore,
+        events: &AccountEvents,
+    ) -> ApiResult<BTreeSet<String>> {
+        let filter = Filter {
+            tenant: None,
+            ..events.copies_filter(&self.tenant)
+        };
+        let copies = store
+            .search(&filter, Order::NewestFirst, None, MAX_PAGE)?
+            .events;
+        let tenants = copies
+            .iter()
+            .filter_map(|copy| copy.source.split('/').next());
+        Ok(tenants
+            .filter(|tenant| *tenant != self.tenant)
+            .map(str::to_owned)
+            .collect())
     }
 
     /// Copies the account's events from the owner to the tenant, and creates the job that sends the copies.
@@ -240,7 +281,7 @@ impl AccountPath {
                 "the account has more than {MAX_EARLIER_EVENTS} earlier events\nhint: replay them in parts, with `since` and `until`"
             )));
         }
-        if earlier_events.events == 0 {
+        if earlier_events.events == 0 && earlier_events.copied_to.is_empty() {
             return Err(ApiError::conflict(
                 "the history has no earlier events of this account",
             ));
@@ -308,6 +349,23 @@ impl Control {
             .find_in(&document)
             .ok_or_else(|| ApiError::not_found("account"))?;
         Ok(Outcome::new(account, managed_by))
+    }
+
+    /// Returns the tenants that have accounts at the source `OWNER/SOURCE`.
+    pub fn tenants_with_accounts(&self, source: &str) -> ApiResult<BTreeSet<String>> {
+        let prefix = account_key(source, "");
+        let bound = self
+            .with_store(crate::ControlStore::bound_accounts)?
+            .into_iter();
+        let of_api = bound.filter_map(|(key, tenant)| key.starts_with(&prefix).then_some(tenant));
+        let settings = self.host.settings();
+        let of_file = settings
+            .file_tenants
+            .iter()
+            .filter(|(_, document)| document.accounts.contains_key(source));
+        Ok(of_api
+            .chain(of_file.map(|(name, _)| name.clone()))
+            .collect())
     }
 
     /// Returns the plugin of the source `OWNER/SOURCE`. Fails unless the source is shared.

@@ -20,6 +20,8 @@ pub(crate) struct Call {
     pub if_none_match: Option<String>,
     /// Whether the change is only validated.
     pub is_dry_run: bool,
+    /// The id of the plan that the caller has confirmed.
+    pub plan: Option<String>,
     /// For a dry run of several changes: the tenant as the earlier ones have left it, if there were any.
     pub draft: Option<Mutex<Option<TenantRow>>>,
 }
@@ -58,7 +60,7 @@ impl Call {
 }
 
 /// Returns the entity tag of a value, with its quotes.
-pub(super) fn etag(value: &impl Serialize) -> String {
+pub(crate) fn etag(value: &impl Serialize) -> String {
     let digest = digest(&SHA256, to_json(value).to_string().as_bytes());
     format!("\"{}\"", HEXLOWER.encode(&digest.as_ref()[..12]))
 }

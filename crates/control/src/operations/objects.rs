@@ -110,8 +110,8 @@ impl Control {
         })
     }
 
-    /// Validates an object like [`Self::put_object`], and stores nothing. Returns the tenant's settings with the object, and
-    /// with only the routes that concern it.
+    /// Validates an object like [`Self::put_object`], and stores nothing. Returns the tenant's settings with the object. For a
+    /// destination, they have only the routes that concern it.
     pub fn draft_object<T: TenantObject>(
         &self,
         call: Call,

@@ -221,6 +221,7 @@ impl Control {
             if_match: None,
             if_none_match: None,
             is_dry_run: false,
+            plan: None,
             draft: None,
         };
         let edit_result = self.edit_queue(&call, (tenant, "finish"), |document, _, _| {

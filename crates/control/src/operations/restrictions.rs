@@ -94,11 +94,6 @@ pub(crate) trait TenantObject:
         None
     }
 
-    /// Returns the object if it is a route.
-    fn as_route(&self) -> Option<&RouteSettings> {
-        None
-    }
-
     /// Returns the plugin that the object names.
     fn plugin(&self) -> Option<&str> {
         None
@@ -274,14 +269,6 @@ impl TenantObject for DestinationSettings {
 impl TenantObject for RouteSettings {
     const NOUN: &str = "route";
     const IS_ROUTE: bool = true;
-
-    fn as_route(&self) -> Option<&RouteSettings> {
-        Some(self)
-    }
-
-    fn isolate(document: &mut TenantDocument, _tenant: &str, name: &str) {
-        document.routes.retain(|other, _| other == name);
-    }
 
     fn objects_mut(document: &mut TenantDocument) -> &mut BTreeMap<String, Self> {
         &mut document.routes

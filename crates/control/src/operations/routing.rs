@@ -7,6 +7,7 @@ use utoipa::ToSchema;
 use super::Control;
 use super::call::{Call, ManagedBy, Outcome, etag};
 use super::tenants::Edit;
+use crate::host::delivery::RouteCoverage;
 use crate::model::document::TenantDocument;
 use crate::problem::{ApiResult, Finding};
 use crate::store::audit::AuditRecord;
@@ -46,10 +47,13 @@ fn settings_of(document: &TenantDocument) -> RoutingSettings {
 }
 
 impl Control {
+    pub fn route_coverage(&self, tenant: &str, document: &TenantDocument) -> RouteCoverage {
+        let config = document.outline(|_| false).to_config(tenant);
+        self.host.route_coverage(&self.with_shared_plugins(config))
+    }
+
     pub(super) fn routing_of(&self, tenant: &str, document: &TenantDocument) -> TenantRouting {
-        let coverage = self.host.route_coverage(
-            &self.with_shared_plugins(document.outline(|_| false).to_config(tenant)),
-        );
+        let coverage = self.route_coverage(tenant, document);
         let default = if coverage.skips_by_default {
             Unmatched::Skip
         } else {

@@ -269,12 +269,15 @@ impl Control {
             settings.session_duration.as_deref(),
             "1h",
         )?;
-        let audit = self.audit(
-            &call.actor,
-            "create",
-            Some(tenant),
-            format!("tenants/{tenant}/portal-links"),
-        );
+        let object = format!("tenants/{tenant}/portal-links");
+        let audit = AuditRecord {
+            detail: settings
+                .user
+                .iter()
+                .map(|user| format!("for the user \"{user}\""))
+                .collect(),
+            ..self.audit(&call.actor, "create", Some(tenant), object)
+        };
         let ticket = Ticket {
             id: random_hex::<16>()?,
             token,

@@ -53,7 +53,7 @@ pub struct Tenant {
     pub updated_at: Option<Timestamp>,
     /// For a deleted tenant: the time until which its name cannot be used again.
     pub reserved_until: Option<Timestamp>,
-    /// After a deletion: the problems that did not prevent it.
+    /// After a deletion or a change of the state: its effects on events.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<Finding>,
 }
@@ -399,6 +399,7 @@ impl Control {
             let fields: Vec<_> = changes.into_iter().filter(|(_, is_changed)| *is_changed).map(|(field, _)| field.to_owned()).collect();
             let audit = (!fields.is_empty()).then(|| AuditRecord {
                 fields,
+                detail: if row.state == old_tenant.state { String::new() } else { format!("the tenant is now {}", row.state.name()) },
                 ..self.audit(&call.actor, if is_new { "create" } else { "update" }, Some(name), format!("tenants/{name}"))
             });
             (row.updated_at, row.reserved_until) = (audit.as_ref().map_or(row.updated_at, |audit| audit.at.0), 0);

@@ -13,6 +13,7 @@ use crate::access::{Actor, Role};
 use crate::keys::{TokenDigest, random_hex};
 use crate::model::state::TenantState;
 use crate::problem::{ApiError, ApiResult, Finding};
+use crate::store::audit::AuditRecord;
 use crate::store::tokens::Token;
 use crate::time;
 
@@ -133,6 +134,14 @@ impl Control {
         })
     }
 
+    fn audit_token(&self, call: &Call, action: &str, token: &Token) -> AuditRecord {
+        let object = format!("tokens/{}", token.id);
+        AuditRecord {
+            detail: format!("the {} token \"{}\"", token.role.name(), token.name),
+            ..self.audit(&call.actor, action, token.tenant.as_deref(), object)
+        }
+    }
+
     pub fn create_token(&self, call: &Call, settings: TokenSettings) -> ApiResult<NewToken> {
         let TokenSettings {
             name,
@@ -161,12 +170,12 @@ impl Control {
             .map(|text| time::time_after_duration(now, &text, MAX_LIFETIME_DAYS))
             .transpose();
         let expires_at = expires_at.map_err(|message| ApiError::invalid("expires_in", message))?;
-        let audit = self.audit(
-            &call.actor,
-            "create",
-            tenant.as_deref(),
-            format!("tokens/{id}"),
-        );
+        if expires_at.is_some_and(|end| end.0 < now + 1000) {
+            return Err(ApiError::invalid(
+                "expires_in",
+                "the value must be at least 1 second",
+            ));
+        }
         let token = Token {
             id,
             name,
@@ -182,6 +191,7 @@ impl Control {
                 warnings: Vec::new(),
             });
         }
+        let audit = self.audit_token(call, "create", &token);
         let secret = format!("{TOKEN_PREFIX}{}", random_hex::<RANDOM_BYTES>()?);
         self.with_store(|store| {
             store.add_token(&token, TokenDigest::new(secret.as_bytes()), &audit)
@@ -197,12 +207,7 @@ impl Control {
         let token = self
             .with_store(|store| store.token(id))?
             .ok_or_else(|| ApiError::not_found("token"))?;
-        let audit = self.audit(
-            &call.actor,
-            "delete",
-            token.tenant.as_deref(),
-            format!("tokens/{id}"),
-        );
+        let audit = self.audit_token(call, "delete", &token);
         if !call.is_dry_run {
             self.with_store(|store| store.remove_token(id, &audit))?;
         }

@@ -61,7 +61,8 @@ contract! {
         let written = store.tenant("platform").unwrap();
         assert_eq!(Vec::from_iter(&written.shared_sources), ["gh"]);
         store.execute("ALTER TABLE {tenants} DROP COLUMN shared_sources");
-        store.execute("DELETE FROM {schema_versions} WHERE version = 7");
+        store.execute("ALTER TABLE {audit} DROP COLUMN detail");
+        store.execute("DELETE FROM {schema_versions} WHERE version >= 7");
 
         let upgraded = site.start_with("upgraded", &[KEY]);
         assert_eq!(upgraded.applied_config("platform").unwrap().secrets, ["a", "b"]);

@@ -11,6 +11,7 @@ pub(super) fn remove_id(store: &ControlStore) {
     }
     store.execute("ALTER TABLE {tenants} DROP COLUMN format");
     store.execute("ALTER TABLE {tenants} DROP COLUMN shared_sources");
+    store.execute("ALTER TABLE {audit} DROP COLUMN detail");
     store.execute("COMMIT");
 }
 
@@ -171,6 +172,7 @@ fn a_store_of_version_4_records_parking_ids_after_its_upgrade() {
     store.execute("DELETE FROM {schema_versions} WHERE version >= 5");
     store.execute("ALTER TABLE {tenants} DROP COLUMN format");
     store.execute("ALTER TABLE {tenants} DROP COLUMN shared_sources");
+    store.execute("ALTER TABLE {audit} DROP COLUMN detail");
     store.execute("ALTER TABLE {head} DROP COLUMN parking_ids");
     let store = ControlStore::open_existing(&location).unwrap().unwrap();
     let insert_parking_record = |store: &ControlStore, id: &str| {

@@ -7,6 +7,8 @@ pub mod report;
 mod selected;
 mod skip;
 
+use std::collections::BTreeSet;
+
 pub use filter::KeyFilter;
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 pub use removals::RelatedStores;
@@ -19,10 +21,10 @@ use tokio::time::Instant;
 
 pub use super::change::{Audit, Change, CommandKind, Step};
 use super::view::ParkedView;
-use super::{EVENTS_PAGE_SIZE, Key, KeyState, Parking, ParkingError};
+use super::{EVENTS_PAGE_SIZE, KeyState, Parking, ParkingError};
 use crate::clock::milliseconds;
 use crate::event::Event;
-use crate::parking::backlog::parked::ParkedScope;
+use crate::parking::backlog::parked::{ParkedParts, ParkedScope};
 use crate::parking::backlog::record::is_suspension;
 
 /// The released log target.
@@ -64,6 +66,9 @@ pub struct Command {
     /// The reason for the change, for the audit record.
     #[serde(default)]
     pub reason: String,
+    /// If set, selects only the keys whose [`Row::target`] is one of these.
+    #[serde(skip)]
+    pub confirmed: Option<BTreeSet<String>>,
 }
 
 impl Command {
@@ -140,27 +145,19 @@ impl Command {
     ) -> Result<DetailedReport, ParkingError> {
         let parking = &ParkedView::new(parking, scope);
         let mut keys = if let Some(group) = &self.which.key {
-            vec![(group.clone(), parking.key(group).await?)]
+            vec![(group.clone(), parking.parts(group).await?)]
         } else {
-            let parts = parking
+            parking
                 .parked_parts(self.after.as_deref(), PAGE_SIZE + 1)
                 .await?
-                .into_iter();
-            parts
-                .map(|(group, parts)| (group, parts.combined()))
-                .collect()
         };
         let mut report = Report::default();
         if keys.len() > PAGE_SIZE {
             keys.pop();
             report.next = keys.last().map(|(group, _)| group.clone());
         }
-        let keys: Vec<_> = keys
-            .into_iter()
-            .filter_map(|(group, key)| Some((group, key?)))
-            .collect();
         let mut rows = stream::iter(keys)
-            .map(|(group, key)| self.report_row(parking, group, key))
+            .map(|(group, parts)| self.report_row(parking, group, parts))
             .buffered(CONCURRENT_READS);
         while let Some(row) = rows.try_next().await? {
             let Some(row) = row else { continue };
@@ -194,8 +191,11 @@ impl Command {
         &self,
         parking: &ParkedView<'_, impl Parking>,
         group: String,
-        key: Key,
+        parts: ParkedParts,
     ) -> Result<Option<Row>, ParkingError> {
+        let Some(key) = parts.combined() else {
+            return Ok(None);
+        };
         let selection = &self.which;
         let is_replay = self.what == CommandKind::Replay;
         let is_stopped = self.what == CommandKind::Stop && key.state == KeyState::Parked;
@@ -208,7 +208,11 @@ impl Command {
         }) else {
             return Ok(None);
         };
-        let mut row = Row::new(&key, &first);
+        let mut row = Row::new(&key, &parts, &first);
+        let confirmed = self.confirmed.as_ref();
+        if confirmed.is_some_and(|targets| !targets.contains(&row.target(self.what))) {
+            return Ok(None);
+        }
         let is_match = |event: &Event| {
             if is_replay {
                 selection.has_kind(event)

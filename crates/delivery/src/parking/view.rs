@@ -43,9 +43,16 @@ impl<'a, P: Parking> ParkedView<'a, P> {
 
     /// Returns a key's state, or `None` if it is not parked within the scope.
     pub async fn key(&self, group: &str) -> Result<Option<Key>, ParkingError> {
+        Ok(self.parts(group).await?.combined())
+    }
+
+    pub(crate) async fn parts(&self, group: &str) -> Result<ParkedParts, ParkingError> {
         match self.scoped_keys() {
-            Some(keys) => keys.key(group).await,
-            None => self.parking.key(group).await,
+            Some(keys) => keys.parts(group).await,
+            None => Ok(ParkedParts {
+                for_all: self.parking.key(group).await?,
+                records: Vec::new(),
+            }),
         }
     }
 

@@ -300,6 +300,9 @@ impl<L: WorkerLocator> ParkedCommand<L> {
             history.close().await;
             report
         })?;
+        if result.report.changed {
+            common.config.record(&command, &result.report.keys, err);
+        }
         for parked in result.report.keys.iter_mut().flat_map(|row| &mut row.all) {
             credentials::mask(&mut parked.event.message);
         }

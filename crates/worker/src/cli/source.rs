@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use clap::Args;
 use hookgate_config::problem::Problems;
-use hookgate_delivery::parking::command::{Audit, Command, DetailedReport, SkipUnit};
+use hookgate_delivery::parking::command::{Audit, Command, DetailedReport, Row, SkipUnit};
 use hookgate_destinations::ConfiguredDestination;
 use hookgate_history::HistorySettings;
 use hookgate_net::forward::RequestMode;
@@ -153,6 +153,9 @@ pub trait WorkerLocator: Args + Sync {
 
     /// Returns the names of the configured destinations, or `None` if they cannot be read.
     fn destination_names(&self) -> Option<Vec<String>>;
+
+    /// Is called after a command has changed these parked keys.
+    fn record(&self, _command: &Command, _keys: &[Row], _err: &mut dyn std::io::Write) {}
 }
 
 /// The configuration argument of commands that inspect or control an existing worker.

@@ -142,6 +142,14 @@ pub(super) fn check(
     problems
 }
 
+/// Returns whether every event of a source would park its key.
+pub(super) fn is_unrouted(index: &RouteIndex, source: &RoutedSource<'_>) -> bool {
+    let routes = index.of_source(source.event_source());
+    let mut kinds = routes.flat_map(|(_, route)| route.provider_kinds());
+    !kinds.any(|kind| can_match(kind, source.plugin))
+        && !index.skips_unmatched(None, source.event_source(), source.plugin)
+}
+
 /// Returns a warning if only global routes select some of a source's types, and the others would park their keys although
 /// `unmatched` is `skip`.
 pub(super) fn partial_routes_warning(

@@ -83,18 +83,25 @@ impl WorkerSections {
         routes::build_index(&tenant_file, &all_routes)
     }
 
-    /// Warns of each of a tenant's sources at which an event of an unrouted type would park its key. This method blocks.
-    pub fn partly_routed(
+    /// Returns the names of a tenant's sources that have no route, and a warning for each one at which an event of an unrouted
+    /// type would park its key. This method blocks.
+    pub fn route_gaps(
         &self,
         name: &str,
         tenant: Tenant,
         sources: &[RoutedSource<'_>],
-    ) -> Vec<Problem> {
+    ) -> (Vec<String>, Vec<Problem>) {
         let index = self.unfiltered_routes(name, tenant);
-        sources
+        let unrouted = sources
             .iter()
-            .filter_map(|source| coverage::partial_routes_warning(&index, source))
-            .collect()
+            .filter(|source| coverage::is_unrouted(&index, source));
+        let warnings = sources
+            .iter()
+            .filter_map(|source| coverage::partial_routes_warning(&index, source));
+        (
+            unrouted.map(|source| source.name.to_owned()).collect(),
+            warnings.collect(),
+        )
     }
 
     /// Builds a tenant that is not in the file. It uses the file's retry policy, and its routes may name global

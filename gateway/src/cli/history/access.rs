@@ -1,5 +1,8 @@
 //! The operations of the `history` commands, on a store that this process has opened or through the management API.
 
+use std::io::Write;
+
+use hookgate_control::CommandRecord;
 use hookgate_history::{
     Filter, Gap, HistoryStore, MAX_TIMELINES, Order, Page, Payloads, RemovedPeriod, Replay,
     ReplayFailure, ReplayRequest, Timeline,
@@ -9,6 +12,7 @@ use hookgate_worker::hosted::commands::operator;
 use uuid::Uuid;
 
 use super::remote::RemoteHistory;
+use crate::cli::ConfigFile;
 use crate::cli::admin_client::{AdminClientError, Result};
 use crate::cli::api::WHO_NOT_SUPPORTED;
 
@@ -24,6 +28,13 @@ impl History {
         match (self, operator_name) {
             (Self::Remote(_), Some(_)) => Err(AdminClientError::other(WHO_NOT_SUPPORTED)),
             _ => Ok(operator(operator_name)),
+        }
+    }
+
+    /// Adds a change to the audit log. The API does that for its own.
+    pub fn record(&self, file: &ConfigFile, record: &CommandRecord<'_>, err: &mut dyn Write) {
+        if matches!(self, Self::Local(_)) {
+            crate::cli::audit::record(&file.config, std::slice::from_ref(record), err);
         }
     }
 

@@ -2,6 +2,7 @@
 
 use std::io::Write;
 
+use hookgate_control::CommandRecord;
 use hookgate_history::Filter;
 use hookgate_message::escape;
 
@@ -67,6 +68,20 @@ impl EraseCommand {
             Some(id) => self.source_of(&mut history, id, err)?,
             None => self.within.filter(),
         };
+        if !self.dry_run {
+            let detail = match self.id.as_ref().zip(scope_filter.source.as_ref()) {
+                Some((id, source)) => format!("the event {id} of {source}"),
+                None => "all events".into(),
+            };
+            let record = CommandRecord {
+                who: &history.operator(None)?,
+                action: "erase",
+                tenant: scope_filter.tenant.as_deref(),
+                object: "events",
+                detail: &detail,
+            };
+            history.record(&self.within.file, &record, err);
+        }
         let mut line = Progress::new(err);
         let show_progress = move |erased| {
             line.show(|| format!("{} erased so far", count_with_noun(erased, "event")));

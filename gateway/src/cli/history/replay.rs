@@ -301,6 +301,14 @@ impl ReplayCommand {
             }?);
         }
         let id = history.create_replay(&request)?;
+        let record = hookgate_control::CommandRecord {
+            who: &request.who,
+            action: "create",
+            tenant: only_tenant(&request.filter),
+            object: &format!("replays/{id}"),
+            detail: &plan,
+        };
+        history.record(&self.events.within.file, &record, err);
         if !self.json {
             writeln!(out, "replay {id}: {plan}")?;
         }

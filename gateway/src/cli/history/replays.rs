@@ -121,8 +121,9 @@ pub(in crate::cli) fn run(
             json,
             file,
             api,
-        } => open(file, api)
-            .and_then(|mut history| cancel(&mut history, *id, who.as_deref(), *json, out)),
+        } => open(file, api).and_then(|mut history| {
+            cancel((&mut history, file), *id, who.as_deref(), *json, out, err)
+        }),
     };
     exit_code(result, err)
 }
@@ -148,11 +149,12 @@ fn list(replays: &[Replay], json: bool, out: &mut dyn Write) -> Result<(), Admin
 }
 
 fn cancel(
-    history: &mut History,
+    (history, file): (&mut History, &ConfigFile),
     id: u64,
     operator_name: Option<&str>,
     json: bool,
     out: &mut dyn Write,
+    err: &mut dyn Write,
 ) -> Result<(), AdminClientError> {
     let now = SystemClock.wall_ms();
     let replay = require_replay(history.cancel_replay(id, operator_name)?, id)?;
@@ -161,6 +163,14 @@ fn cancel(
             "replay {id} has already ended"
         )));
     }
+    let record = hookgate_control::CommandRecord {
+        who: &history.operator(operator_name)?,
+        action: "cancel",
+        tenant: super::only_tenant(&replay.request.filter),
+        object: &format!("replays/{id}"),
+        detail: "",
+    };
+    history.record(file, &record, err);
     Ok(if json {
         write_json(&report::json(&replay, now), out)
     } else {

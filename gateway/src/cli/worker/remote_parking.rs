@@ -55,6 +55,8 @@ fn to_row(key: ParkedKey) -> Row {
         error: first_event.error,
         attempts: first_event.attempts,
         all: Vec::new(),
+        parked_at: key.destinations,
+        subject: key.subject,
     }
 }
 

@@ -1,6 +1,7 @@
 //! Tests tenants that the management API defines, in the real program. This file contains the shared setup.
 
 mod accounts;
+mod audit;
 mod commands;
 mod configuration;
 mod console;

@@ -146,6 +146,10 @@ impl<'a> ParkedKeys<'a> {
 
     /// Returns the combined state of a key's parked parts.
     pub async fn key(self, group: &str) -> Result<Option<Key>, ParkingError> {
+        Ok(self.parts(group).await?.combined())
+    }
+
+    pub(crate) async fn parts(self, group: &str) -> Result<ParkedParts, ParkingError> {
         let key_for_all = if self.includes_for_all(group).await? {
             self.store.key_for_all(group).await?
         } else {
@@ -156,8 +160,7 @@ impl<'a> ParkedKeys<'a> {
         Ok(ParkedParts {
             for_all: key_for_all,
             records,
-        }
-        .combined())
+        })
     }
 
     /// In a range, the result includes the keys that have no part in the scope, which limits the work of one call.

@@ -1,8 +1,11 @@
 //! The result of a command on parked keys, in the form that `--json` prints.
 
+use hookgate_message::attribute;
 use serde::{Deserialize, Serialize};
 
 use crate::item::ItemPosition;
+use crate::parking::backlog::parked::ParkedParts;
+use crate::parking::change::CommandKind;
 use crate::parking::{Key, KeyState, ParkedEvent};
 
 /// The keys that a command selected, in their state before the command ran.
@@ -96,10 +99,16 @@ pub struct Row {
     /// The key's events. Only `show` fills this field.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub all: Vec<ParkedEvent>,
+    /// The destinations for which the key is parked alone.
+    #[serde(skip)]
+    pub parked_at: Vec<String>,
+    /// The first event's `ce-subject`, which is the percent-encoded ordering key.
+    #[serde(skip)]
+    pub subject: Option<String>,
 }
 
 impl Row {
-    pub(super) fn new(key: &Key, first: &ParkedEvent) -> Self {
+    pub(super) fn new(key: &Key, parts: &ParkedParts, first: &ParkedEvent) -> Self {
         let event = &first.event;
         let failed = first.failed.as_ref();
         Self {
@@ -115,6 +124,40 @@ impl Row {
             destination: failed.map(|failed| failed.destination.clone()),
             attempts: failed.map(|failed| failed.attempts),
             all: Vec::new(),
+            parked_at: (parts
+                .records
+                .iter()
+                .map(|record| record.id.destination.clone()))
+            .collect(),
+            subject: event.attribute(attribute::SUBJECT).map(str::to_owned),
+        }
+    }
+
+    /// Identifies the events of this key on which a command acts. It changes if the command would remove any others.
+    pub fn target(&self, command: CommandKind) -> String {
+        let Self {
+            key,
+            sequence,
+            parked_at,
+            ..
+        } = self;
+        match command {
+            CommandKind::Skip => {
+                let item = self
+                    .error
+                    .as_deref()
+                    .and_then(ItemPosition::parse_from_error);
+                let item = item.map(|item| item.number);
+                serde_json::json!([key, sequence, parked_at, self.destination, item]).to_string()
+            }
+            CommandKind::Drop => {
+                serde_json::json!([key, sequence, parked_at, self.events]).to_string()
+            }
+            CommandKind::List
+            | CommandKind::Show
+            | CommandKind::Retry
+            | CommandKind::Replay
+            | CommandKind::Stop => key.clone(),
         }
     }
 }

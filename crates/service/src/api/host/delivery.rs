@@ -167,6 +167,13 @@ impl DeliveryHost for TenantHost {
         crate::usage::tenant_usage(&gateway.pressure.storage, tenant, &limits)
     }
 
+    fn default_limits(&self) -> hookgate_schema::Limits {
+        let context = self.context.load();
+        let api = context.active.loaded.settings.api.as_ref();
+        api.map(hookgate_settings::api::ApiSettings::written_limits)
+            .unwrap_or_default()
+    }
+
     async fn is_backlog_off(&self) -> bool {
         let Ok(store) = self.parking().map(|parking| parking.store()) else {
             return false;

@@ -47,7 +47,13 @@ fn skipped_item(part: &SkippedPart) -> Option<SkippedItem> {
     })
 }
 
-fn parked_key(row: Row, skipped: &[SkippedPart], has_records: bool) -> ParkedKey {
+fn parked_key(
+    row: Row,
+    command: CommandKind,
+    skipped: &[SkippedPart],
+    has_records: bool,
+) -> ParkedKey {
+    let target = row.target(command);
     let skipped_for_key = skipped.iter().filter(|part| part.key == row.key);
     let skipped_items = skipped_for_key.clone().filter_map(skipped_item).collect();
     let skipped_whole_events = skipped_for_key.filter(|part| part.item.is_none());
@@ -85,6 +91,9 @@ fn parked_key(row: Row, skipped: &[SkippedPart], has_records: bool) -> ParkedKey
         tenant: tenant.to_owned(),
         source: source.to_owned(),
         sequence: row.sequence,
+        subject: row.subject,
+        destinations: row.parked_at,
+        target,
         events,
         skipped_items,
         skipped_whole_at,
@@ -121,7 +130,9 @@ pub(super) async fn run(
         rate: request.rate,
         who: request.actor,
         reason: request.reason,
+        confirmed: request.confirmed,
     };
+    let kind = command.what;
     let unit = if request.skips_whole_event {
         SkipUnit::Event
     } else {
@@ -136,7 +147,7 @@ pub(super) async fn run(
             .run_for_tenant((command, unit), &request.tenant, destinations, history)
             .await?
     };
-    let to_parked_key = |row| parked_key(row, &skipped, request.has_records);
+    let to_parked_key = |row| parked_key(row, kind, &skipped, request.has_records);
     Ok(ParkedPage {
         items: report.keys.into_iter().map(to_parked_key).collect(),
         spared: report.spared.into_iter().map(to_parked_key).collect(),

@@ -14,7 +14,7 @@ use serde::Serialize;
 use tokio::time::{Instant, sleep};
 
 use super::print::{self, count};
-use super::store::{PROGRESS_INTERVAL, ParkingAccess};
+use super::store::{PROGRESS_INTERVAL, ParkingAccess, outside_runtime};
 use super::{ChangeArgs, RetryArgs};
 use crate::cli::source::WorkerLocator;
 use crate::cli::{CommandError, command_failure, runtime};
@@ -98,6 +98,9 @@ pub(super) fn retry_and_wait<L: WorkerLocator>(
             .await?
             .report;
         let failed_keys = if report.changed {
+            let mut warnings = Vec::new();
+            outside_runtime(|| common.config.record(&command, &report.keys, &mut warnings));
+            err.write_all(&warnings).map_err(command_failure)?;
             watch(&store, command_and_destination, &report, verb, err).await?
         } else {
             Vec::new()
