@@ -25,7 +25,7 @@ scenario('a token is shown once, and stops working when it is revoked', { status
   const secret = await page.locator('#secret').innerText();
   assert.equal((await sample.api('GET', 'whoami', undefined, secret)).tenant, 'acme');
 
-  await follow('Continue');
+  await follow('Tokens');
   await page.getByText('Revoke…').click();
   assert.ok(!(await page.content()).includes(secret));
   await press('Revoke the token');
@@ -44,7 +44,6 @@ scenario('limits are changed, and the audit log has the change', { statuses: [41
   await fill('Burst', '5');
   await press('Save the limits');
   await sees('This field has no effect without “Maximum rate”');
-  await follow('Continue');
   await fill('Maximum rate', '600/m');
   await Promise.all([page.waitForEvent('load'), press('Save the limits')]);
   assert.deepEqual((await sample.api('GET', 'tenants/acme/limits')).settings, { burst: 5, rate: '600/m' });

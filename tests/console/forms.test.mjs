@@ -52,7 +52,7 @@ scenario('a form keeps the other settings, and does not overwrite a concurrent c
   const before = await settings();
   const save = async (message) => {
     await press('Save');
-    await page.locator('main').getByText(message).or(page.getByRole('link', { name: 'Continue' })).first().waitFor();
+    await page.locator('main').getByText(message).or(page.getByText(/^Saved/)).first().waitFor();
   };
   await signInAs();
   await open(edit);
@@ -76,7 +76,7 @@ scenario('a form keeps the other settings, and does not overwrite a concurrent c
   for (let attempt = 0; attempt < 2; attempt++) await Promise.all([page.waitForEvent('load'), save('Somebody else has changed')]);
   assert.equal((await settings()).max_per_second, 7);
 
-  for (const [kind, name, message] of [['destination', 'app', 'The route all uses'], ['route', 'all', 'no routes yet'], ['destination', 'app', 'no destinations'], ['source', 'orders', 'no sources yet']]) {
+  for (const [kind, name, message] of [['route', 'all', 'no routes yet'], ['destination', 'app', 'no destinations'], ['source', 'orders', 'no sources yet']]) {
     await open(`/tenants/acme/${kind}s/${name}/edit`);
     await page.getByText('Delete…').click();
     await press(`Delete the ${kind}`);
@@ -97,7 +97,10 @@ scenario('a route change that leaves events waiting shows a warning', {}, async 
   await edit('acme');
   await fill('Source', 'other');
   await press('Save');
-  await sees(/will be parked: .* for acme\/app/);
+  await sees('Nothing has been saved yet');
+  assert.match(await page.locator('main').innerText(), /will be parked: .* for acme\/app/);
+  await press('Save');
+  await sees('Saved, with warnings');
 
   await edit('globex');
   await page.getByText('Delete…').click();
@@ -176,7 +179,7 @@ scenario('a tenant is paused, and is deleted only with its name', { statuses: [4
   for (const [name, message, state] of [['acne', 'does not match', /paused/], ['acme', 'has been deleted', /delet/]]) {
     await open('/tenants/acme/settings');
     await page.getByText('Delete…').click();
-    await fill("Enter the tenant's name", name);
+    await page.getByLabel("Enter the tenant's name").fill(name);
     await press('Delete the tenant');
     await sees(message);
     assert.match((await sample.api('GET', 'tenants/acme')).state, state);

@@ -1,4 +1,4 @@
-// Keeps pages up to date, reads the secret of a sign-in link, and copies and generates values. Forms work without this script.
+// Keeps pages up to date and forms filled in, reads the secret of a sign-in link, and copies and generates values. Forms work without this script.
 'use strict';
 
 const REGION = '[data-refresh]';
@@ -37,7 +37,7 @@ function replaceActions(actions, fresh) {
 }
 
 async function refresh(region) {
-  const response = await fetch(location.href, { signal: AbortSignal.timeout(LOAD_TIMEOUT) });
+  const response = await fetch(location.href, { headers: { 'Hookgate-Update': '1' }, signal: AbortSignal.timeout(LOAD_TIMEOUT) });
   if (response.redirected) {
     // The session has ended. A reload would cancel a pending navigation.
     if (performance.now() >= navigationDeadline) location.reload();
@@ -47,6 +47,10 @@ async function refresh(region) {
   const fresh = page.querySelector(`${REGION}, [data-progress]`);
   if (!fresh) throw new Error(response.statusText);
   replace(region, fresh);
+  for (const part of page.querySelectorAll('[id][data-live]')) {
+    const current = document.getElementById(part.id);
+    if (current && !current.isEqualNode(part)) current.replaceWith(part);
+  }
   // The work that the page follows has ended, which also changes its buttons.
   if (!fresh.matches(REGION)) replaceActions(document.querySelector(ACTIONS), page.querySelector(ACTIONS));
 }
@@ -59,17 +63,51 @@ async function follow() {
   }
 }
 
+// Replacing the entry of the browser's history also keeps a reload from submitting a form again.
+const remember = (state, url) => history.replaceState({ ...history.state, ...state }, '', url);
+
 // A link may have a secret in its fragment, which is never sent to a server. Signing in still takes a click.
 function readFragment() {
+  const fragment = new URLSearchParams(location.hash.slice(1));
   for (const name of ['token', 'code']) {
-    const [input, value] = [document.getElementById(name), new URLSearchParams(location.hash.slice(1)).get(name)];
+    const [input, value] = [document.getElementById(name), fragment.get(name) ?? history.state?.[name]];
     if (!input || !value) continue;
     input.value = value;
-    history.replaceState(null, '', location.pathname + location.search);
+    // Unlike a token, a code works only once, so it can stay in the history for a reload.
+    remember(name === 'code' ? { code: value } : {}, location.pathname + location.search);
+    const form = document.getElementById('link');
+    if (!form?.hidden) continue;
+    form.hidden = false;
+    document.querySelector('.notice')?.remove();
   }
 }
 readFragment();
 addEventListener('hashchange', readFragment);
+
+// Back and a reload restore a form's input, except for secrets, unless its object has changed since.
+const FORM = 'main :is(form.editor, form.card)';
+const typedInputs = [...document.querySelectorAll(`${FORM} :is(input, textarea, select)[name]`)].filter(
+  (input) => !input.matches('[type=hidden], [type=file], [type=password], [autocomplete=new-password], [data-secret]'),
+);
+const formVersion = [document.querySelector(`${FORM} [name=etag]`)?.value, ...typedInputs.map(({ name }) => name)].join();
+const valueProperty = ({ type }) => (type === 'checkbox' ? 'checked' : 'value');
+
+function rememberForm() {
+  try {
+    remember({ formVersion, values: typedInputs.map((input) => input[valueProperty(input)]) });
+  } catch {
+    // Safari limits the rate of these calls. A later event stores the input.
+  }
+}
+if (history.state?.formVersion === formVersion) {
+  typedInputs.forEach((input, index) => {
+    if (input[valueProperty(input)] === history.state.values[index]) return;
+    input[valueProperty(input)] = history.state.values[index];
+    input.closest('details')?.setAttribute('open', '');
+  });
+}
+rememberForm();
+for (const name of ['input', 'change']) addEventListener(name, rememberForm);
 
 addEventListener('click', ({ target }) => {
   const { copy, generate } = target.dataset ?? {};

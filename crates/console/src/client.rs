@@ -71,6 +71,11 @@ impl Problem {
         }
     }
 
+    /// Returns whether the affected events are no longer those that the visitor has confirmed.
+    pub fn is_about_plan(&self) -> bool {
+        self.errors.iter().any(|finding| finding.field == "plan")
+    }
+
     pub fn status(&self) -> StatusCode {
         StatusCode::from_u16(self.status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR)
     }
@@ -124,6 +129,15 @@ impl ApiClient {
     /// Returns the body of the response, and its entity tag or nothing. A response without a body yields its list of
     /// warnings, or `null`.
     pub async fn send<T: DeserializeOwned>(&self, call: ApiCall) -> Result<(T, String)> {
+        self.send_for_header(call, header::ETAG.as_str()).await
+    }
+
+    /// Like [`Self::send`], with another header than the entity tag.
+    pub async fn send_for_header<T: DeserializeOwned>(
+        &self,
+        call: ApiCall,
+        name: &str,
+    ) -> Result<(T, String)> {
         let mut request = Request::builder()
             .method(call.method)
             .uri(format!("/api/v1{}", call.target));
@@ -147,13 +161,10 @@ impl ApiClient {
             Some(warnings) => warnings.as_bytes(),
             None => b"null",
         };
-        let etag = head
-            .headers
-            .get(header::ETAG)
-            .and_then(|etag| etag.to_str().ok());
+        let header = head.headers.get(name).and_then(|value| value.to_str().ok());
         let parse_result = if head.status.is_success() {
             serde_json::from_slice(json)
-                .map(|value| Ok((value, etag.unwrap_or_default().to_owned())))
+                .map(|value| Ok((value, header.unwrap_or_default().to_owned())))
         } else {
             serde_json::from_slice(json).map(Err)
         };

@@ -17,6 +17,9 @@ const MAX_FORM_BYTES: usize = 64 << 10;
 /// The maximum size of an uploaded file, which is that of a plugin.
 const MAX_FILE_BYTES: u64 = 64 << 20;
 
+/// The field in which the sign-in page keeps a form that was submitted after its session had ended.
+pub(crate) const KEPT_FORM_FIELD: &str = "kept-form";
+
 const FORM_TIMEOUT: Duration = Duration::from_secs(10);
 const UPLOAD_TIMEOUT: Duration = Duration::from_mins(2);
 
@@ -104,6 +107,21 @@ impl Fields {
             fields.push(name.into_owned(), &value);
         }
         fields
+    }
+
+    /// Returns the fields as the body of a form.
+    pub fn encode(&self) -> String {
+        form_urlencoded::Serializer::new(String::new())
+            .extend_pairs(&self.pairs)
+            .finish()
+    }
+
+    /// Returns the form that the sign-in page has kept in these fields, if it has, and otherwise the fields themselves.
+    pub fn or_kept_form(self) -> Self {
+        match self.get(KEPT_FORM_FIELD) {
+            Some(form) => Self::parse(form.as_bytes()),
+            None => self,
+        }
     }
 
     fn push(&mut self, name: String, value: &str) {

@@ -5,15 +5,16 @@ use std::sync::Arc;
 
 use axum::extract::{FromRequestParts as _, RawPathParams, Request, State};
 use axum::http::request::Parts;
-use axum::http::{HeaderMap, StatusCode, header};
+use axum::http::{HeaderMap, StatusCode, Uri, header};
 use axum::response::{IntoResponse as _, Redirect, Response};
 use axum::routing::{MethodFilter, MethodRouter, get, on, post};
 use axum::{Router, body::Body};
-use hookgate_control::{Api, Brand, Role, Tenant};
+use hookgate_control::{Actor, Api, Brand, Role, Tenant};
 use hookgate_process::clock::SharedClock;
 
 use crate::client::{ApiClient, Problem, Result};
 use crate::fields::Fields;
+use crate::message::Message;
 use crate::pages::destination_form::DestinationForm;
 use crate::pages::editor::{self, ObjectForm};
 use crate::pages::routing::RouteForm;
@@ -25,7 +26,7 @@ use crate::pages::{
 };
 use crate::session;
 use crate::view::layout::{self, Frame, Reply};
-use crate::visit::{Visit, link, with_query};
+use crate::visit::{Visit, is_console_path, link};
 
 /// Keeps an SVG logo from running scripts or loading anything, also if it is opened as a page.
 const LOGO_POLICY: &str =
@@ -82,6 +83,7 @@ fn shared_pages() -> Routes {
             get_route(tokens::show_new).merge(post_route(tokens::create)),
         )
         .route("/audit", get_route(audit::list))
+        .route("/audit/export", get_route(audit::export))
 }
 
 /// An object may have the name `new`, so the forms that add one are beside their lists.
@@ -252,52 +254,105 @@ fn post_route(handler: impl PageHandler) -> MethodRouter<Arc<PageState>> {
 fn route(method: MethodFilter, handler: impl PageHandler) -> MethodRouter<Arc<PageState>> {
     on(
         method,
-        move |State(state): State<Arc<PageState>>, request: Request| async move {
-            let (mut parts, body) = request.into_parts();
-            let visit = match start_visit(&state, &mut parts, body).await {
-                Ok(visit) => Arc::new(visit),
-                Err(problem) if problem.status() == StatusCode::UNAUTHORIZED => {
-                    return redirect_to_sign_in(&parts);
-                }
-                Err(problem) => {
-                    return layout::sessionless_problem_page(&problem, &state.api.brand());
-                }
-            };
-            // A nested router sees only the rest of the path.
-            let path_in_console = parts.uri.path().trim_start_matches("/console");
-            let section = path_in_console.split('/').nth(1).unwrap_or_default();
-            if let (None, Some(actor_tenant), "") = (&visit.tenant, &visit.actor().tenant, section)
-            {
-                return Redirect::to(&link(Some(actor_tenant), "")).into_response();
-            }
-            let (reply, display_name) =
-                tokio::join!(handler(Arc::clone(&visit)), display_name(&visit));
-            let brand = if visit.is_operator() {
-                Arc::new(Brand::default())
-            } else {
-                state.api.brand()
-            };
-            let frame = Frame {
-                section,
-                display_name: display_name.as_deref(),
-                brand: &brand,
-            };
-            layout::respond(&visit, &frame, reply)
-        },
+        move |State(state): State<Arc<PageState>>, request: Request| serve(state, handler, request),
     )
 }
 
-/// Returns the display name of the tenant in the URL. The page itself reports any problem with reading the tenant.
-async fn display_name(visit: &Visit) -> Option<String> {
-    visit.tenant.as_ref()?;
-    visit.get::<Tenant>("").await.ok()?.display_name
+async fn serve(state: Arc<PageState>, handler: impl PageHandler, request: Request) -> Response {
+    let (mut parts, body) = request.into_parts();
+    let target = parts
+        .extensions
+        .get::<FullTarget>()
+        .map(|target| target.0.clone())
+        .unwrap_or_default();
+    let identity = match session::identify(&state.api, &parts).await {
+        Ok(identity) => identity,
+        Err(problem) if problem.status() == StatusCode::UNAUTHORIZED => {
+            return sign_in::require(&state.api, &target, &parts, body).await;
+        }
+        Err(problem) if session::session_cookie_value(&parts.headers).is_some() => {
+            return layout::unusable_session_page(&problem, &state.api.brand());
+        }
+        Err(problem) => return layout::sessionless_problem_page(&problem, &state.api.brand()),
+    };
+    let visit = match start_visit(&state, identity, &mut parts, body).await {
+        Ok(visit) => Arc::new(visit),
+        Err(problem) => return layout::sessionless_problem_page(&problem, &state.api.brand()),
+    };
+    // A nested router sees only the rest of the path.
+    let path_in_console = parts.uri.path().trim_start_matches("/console");
+    let section = path_in_console.split('/').nth(1).unwrap_or_default();
+    if let (None, Some(actor_tenant), "") = (&visit.tenant, &visit.actor().tenant, section) {
+        return Redirect::to(&link(Some(actor_tenant), "")).into_response();
+    }
+    let (reply, tenant) = tokio::join!(handler(Arc::clone(&visit)), current_tenant(&visit));
+    let is_form = !parts.method.is_safe();
+    let reply = match (reply, &tenant) {
+        (Err(problem), _) if is_form => return_to_form(problem, &parts.headers),
+        (_, Some(tenant)) if tenant.state.is_deleted() && !is_form && section != "audit" => {
+            tenant::deleted_page(&visit, tenant).into()
+        }
+        (reply, _) => reply,
+    };
+    let brand = if visit.is_operator() {
+        Arc::new(Brand::default())
+    } else {
+        state.api.brand()
+    };
+    let message = (!is_form).then(|| Message::take(&target, &visit.client, &parts.headers));
+    let (message, removal) = message.flatten().unzip();
+    let frame = Frame {
+        section,
+        display_name: tenant
+            .as_ref()
+            .and_then(|tenant| tenant.display_name.as_deref()),
+        brand: &brand,
+        message: message.as_ref(),
+    };
+    let response = layout::respond(&visit, &parts.headers, &frame, reply);
+    (
+        removal.map(|cookie| [(header::SET_COOKIE, cookie)]),
+        response,
+    )
+        .into_response()
 }
 
-async fn start_visit(state: &PageState, request: &mut Parts, body: Body) -> Result<Visit> {
-    let (actor, has_session) = session::identify(&state.api, request).await?;
+/// Shows an ordinary rejection on the page whose form has caused it.
+fn return_to_form(problem: Problem, headers: &HeaderMap) -> Result<Reply> {
+    let is_ordinary = matches!(
+        problem.status(),
+        StatusCode::CONFLICT | StatusCode::PRECONDITION_FAILED | StatusCode::UNPROCESSABLE_ENTITY
+    );
+    let referrer = headers
+        .get(header::REFERER)
+        .and_then(|url| Uri::try_from(url.as_bytes()).ok());
+    let page = referrer.and_then(|url| Some(url.path_and_query()?.to_string()));
+    match page.filter(|page| is_ordinary && is_console_path(page)) {
+        Some(page) => Ok(Reply::Result(page, Message::failed(&problem))),
+        None => Err(problem),
+    }
+}
+
+/// Returns the tenant in the URL. The page itself reports any problem with reading it.
+async fn current_tenant(visit: &Visit) -> Option<Tenant> {
+    visit.tenant.as_ref()?;
+    visit.get("").await.ok()
+}
+
+async fn start_visit(
+    state: &PageState,
+    (actor, has_session): (Actor, bool),
+    request: &mut Parts,
+    body: Body,
+) -> Result<Visit> {
     let fields = match actor.role {
         Role::Admin => Fields::read_with_file(request, body).await?,
         Role::Viewer | Role::Tenant => Fields::read(request, body).await?,
+    };
+    let fields = if request.method.is_safe() {
+        fields
+    } else {
+        fields.or_kept_form()
     };
     let names = RawPathParams::from_request_parts(request, &())
         .await
@@ -323,22 +378,3 @@ async fn start_visit(state: &PageState, request: &mut Parts, body: Body) -> Resu
 /// The original URL, which nested routers shorten.
 #[derive(Clone)]
 pub(crate) struct FullTarget(pub String);
-
-/// Also removes the cookie of a session that has ended.
-fn redirect_to_sign_in(request: &Parts) -> Response {
-    let target = request
-        .extensions
-        .get::<FullTarget>()
-        .filter(|_| request.method.is_safe());
-    let next = Vec::from_iter(target.map(|target| ("next", &target.0)));
-    let mut response = Redirect::to(&with_query("/console/sign-in", &next)).into_response();
-    if request.headers.contains_key(header::COOKIE) {
-        response.headers_mut().extend(
-            session::expired_cookie()
-                .parse()
-                .ok()
-                .map(|value| (header::SET_COOKIE, value)),
-        );
-    }
-    response
-}

@@ -18,11 +18,16 @@ fn header_text<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
 
 /// Returns the `Set-Cookie` header that starts a session. `headers` are those of the sign-in form.
 pub(crate) fn cookie(Session { value, seconds }: &Session, headers: &HeaderMap) -> String {
+    set_cookie(COOKIE_NAME, value, *seconds, headers)
+}
+
+/// Returns the `Set-Cookie` header for any of the console's cookies.
+pub(crate) fn set_cookie(name: &str, value: &str, seconds: u64, headers: &HeaderMap) -> String {
     // Unlike the connection, the origin also shows TLS that ends at a load balancer.
     let is_secure =
         header_text(headers, "origin").is_some_and(|origin| origin.starts_with("https:"));
     let secure = if is_secure { "; Secure" } else { "" };
-    format!("{COOKIE_NAME}={value}; {COOKIE_ATTRIBUTES}; Max-Age={seconds}{secure}")
+    format!("{name}={value}; {COOKIE_ATTRIBUTES}; Max-Age={seconds}{secure}")
 }
 
 /// Returns the `Set-Cookie` header that removes the cookie.
@@ -30,15 +35,19 @@ pub(crate) fn expired_cookie() -> String {
     format!("{COOKIE_NAME}=; {COOKIE_ATTRIBUTES}; Max-Age=0")
 }
 
-/// Returns the value of the session cookie. Other cookies need not be valid text.
 pub(crate) fn session_cookie_value(headers: &HeaderMap) -> Option<&str> {
+    cookie_value(headers, COOKIE_NAME)
+}
+
+/// Returns the value of a cookie. Other cookies need not be valid text.
+pub(crate) fn cookie_value<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
     let lines = headers.get_all(header::COOKIE).iter();
     let mut pairs = lines.flat_map(|line| line.as_bytes().split(|byte| *byte == b';'));
     pairs.find_map(|pair| {
         str::from_utf8(pair)
             .ok()?
             .trim()
-            .strip_prefix(COOKIE_NAME)?
+            .strip_prefix(name)?
             .strip_prefix('=')
     })
 }

@@ -36,7 +36,7 @@ pub(crate) fn with_query(path: &str, pairs: &[(&str, impl AsRef<str>)]) -> Strin
     format!("{path}{}{query}", if query.is_empty() { "" } else { "?" })
 }
 
-fn tenant_scoped_path(tenant: Option<&str>, target: &str) -> String {
+pub(crate) fn tenant_scoped_path(tenant: Option<&str>, target: &str) -> String {
     match tenant {
         Some(tenant) => format!("/tenants/{}{target}", encode_path_segment(tenant)),
         None => target.to_owned(),
@@ -46,6 +46,13 @@ fn tenant_scoped_path(tenant: Option<&str>, target: &str) -> String {
 /// Returns the URL of a page for one tenant, or for all. `target` is empty or starts with `/` or `?`.
 pub(crate) fn link(tenant: Option<&str>, target: &str) -> String {
     format!("/console{}", tenant_scoped_path(tenant, target))
+}
+
+/// Returns whether a text from a request is the path of one of the console's pages, and can be the target of a redirect.
+pub(crate) fn is_console_path(url: &str) -> bool {
+    url.starts_with("/console")
+        && !url.contains("/.")
+        && url.bytes().all(|byte| byte.is_ascii_graphic())
 }
 
 impl Visit {

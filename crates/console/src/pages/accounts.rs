@@ -9,6 +9,7 @@ use serde_json::json;
 
 use super::page_target;
 use crate::client::{ApiCall, Problem, Result};
+use crate::message::Message;
 use crate::model::List;
 use crate::view::components::{
     action_button, confirmation, empty_state, field, notice, pager, table,
@@ -23,7 +24,7 @@ const UNBIND_QUESTION: &str =
 
 /// The account that a request's fields name.
 struct NamedAccount<'a> {
-    tenant: &'a str,
+    tenant: String,
     /// The source as `OWNER/SOURCE`.
     source: &'a str,
     account: &'a str,
@@ -37,8 +38,8 @@ impl<'a> NamedAccount<'a> {
         };
         let named_account = Self {
             tenant: match (visit.fields.get("tenant"), &visit.tenant) {
-                (None, Some(tenant)) => tenant,
-                _ => required_field("tenant")?,
+                (None, Some(tenant)) => tenant.clone(),
+                _ => required_field("tenant")?.to_lowercase(),
             },
             source: required_field("source")?,
             account: required_field("account")?,
@@ -54,9 +55,10 @@ impl<'a> NamedAccount<'a> {
 
     /// Returns the API's path.
     fn path(&self) -> String {
-        let (owner, source) = self.source.split_once('/').unwrap_or_default();
+        let source = self.source.to_lowercase();
+        let (owner, source) = source.split_once('/').unwrap_or_default();
         let [tenant, owner, source, account] =
-            [self.tenant, owner, source, self.account].map(encode_path_segment);
+            [&self.tenant, owner, source, self.account].map(encode_path_segment);
         format!("/tenants/{tenant}/accounts/{owner}/{source}/{account}")
     }
 
@@ -65,7 +67,10 @@ impl<'a> NamedAccount<'a> {
     }
 
     fn replay_url(&self) -> String {
-        with_query(&link(Some(self.tenant), "/accounts/replay"), &self.fields())
+        with_query(
+            &link(Some(&self.tenant), "/accounts/replay"),
+            &self.fields(),
+        )
     }
 }
 
@@ -92,7 +97,7 @@ fn bound_rows(visit: &Visit, accounts: &[Account], can_edit: bool) -> Markup {
     let tenant = visit.tenant.as_deref().unwrap_or_default();
     let row = |bound: &Account| {
         let named_account = NamedAccount {
-            tenant,
+            tenant: tenant.into(),
             source: &bound.source,
             account: &bound.account,
         };
@@ -229,21 +234,23 @@ pub(crate) async fn list(visit: Arc<Visit>) -> Result<Reply> {
 
 async fn apply(visit: &Visit) -> Result<Reply> {
     let named_account = NamedAccount::read(visit)?;
-    let accounts_url = link(Some(named_account.tenant), "/accounts");
+    let accounts_url = link(Some(&named_account.tenant), "/accounts");
     if visit.fields.get("action") == Some("unbind") {
         let call = ApiCall::new(Method::DELETE, &named_account.path());
         visit.client.send::<Option<Vec<Finding>>>(call).await?;
-        return Ok(Reply::Redirect(accounts_url));
+        return Ok(Reply::Result(
+            accounts_url,
+            Message::done("the account has been unbound"),
+        ));
     }
     let call = ApiCall::new(Method::PUT, &named_account.path());
     let (bound, _): (Account, _) = visit.client.send(call).await?;
-    if !bound.warnings.is_empty() {
-        return offer_replay(visit, &named_account, &bound.warnings).await;
-    }
-    Ok(Reply::Redirect(match bound.earlier_events {
-        Some(1..) => named_account.replay_url(),
-        _ => accounts_url,
-    }))
+    let message = Message::done("the account has been bound");
+    Ok(match bound.earlier_events {
+        // That page shows the warnings itself.
+        Some(1..) => Reply::Result(named_account.replay_url(), message),
+        _ => Reply::Result(accounts_url, message.with_warnings(&bound.warnings)),
+    })
 }
 
 pub(crate) async fn change(visit: Arc<Visit>) -> Result<Reply> {
@@ -261,12 +268,15 @@ fn replay_form(named: &NamedAccount<'_>, earlier: &EarlierEvents) -> Markup {
         }
         @if !earlier.is_complete {
             (notice("warn", "there are too many events for one replay", Some("replay them in parts with the command hookgate accounts replay")))
+        } @else if events == 0 && !earlier.copied_to.is_empty() {
+            div.card.flush { (empty_state("No earlier event is left", "To send them, replay them from the history of the tenant that has the copies.")) }
         } @else if events == 0 {
             div.card.flush { (empty_state("There are no earlier events", "The source's owner has no events of this account that can be replayed.")) }
         } @else {
-            form.card.stack method="post" action=(link(Some(named.tenant), "/accounts/replay")) {
+            form.card.stack method="post" action=(link(Some(&named.tenant), "/accounts/replay")) {
                 @for (name, value) in named.fields() { input type="hidden" name=(name) value=(value); }
                 p { "The source's owner received " (count(events, "event")) " while the account was unbound. A replay adds them to the tenant's history, and sends them by its routes." }
+                p { strong { "Check the tenant first." } " Events that have been copied to " (named.tenant) " can never be copied to another tenant." }
                 label.check {
                     input type="checkbox" name="new_key" value="1";
                     span { "Use new idempotency keys, so that an application that has had the events processes them again" }
@@ -277,39 +287,22 @@ fn replay_form(named: &NamedAccount<'_>, earlier: &EarlierEvents) -> Markup {
     }
 }
 
-async fn offer_replay(
-    visit: &Visit,
-    named: &NamedAccount<'_>,
-    warnings: &[Finding],
-) -> Result<Reply> {
+pub(crate) async fn show_replay(visit: Arc<Visit>) -> Result<Reply> {
+    let named = &NamedAccount::read(&visit)?;
     let call = ApiCall::new(
         Method::POST,
         &format!("{}/replay?dry_run=true", named.path()),
     );
-    let earlier_events: Result<(EarlierEvents, _)> =
-        visit.client.send(call.with_json(&json!({}))).await;
-    if let Err(problem) = &earlier_events
-        && warnings.is_empty()
-    {
-        return Err(problem.clone());
-    }
-    let warnings = earlier_events
-        .as_ref()
-        .map_or(warnings, |(earlier, _)| &earlier.warnings);
+    let (earlier, _): (EarlierEvents, _) = visit.client.send(call.with_json(&json!({}))).await?;
     let body = html! {
         div.introduction { p { "The account " code { bdi { (named.account) } } " of " (named.source) " is bound to " (named.tenant) "." } }
-        @for warning in warnings { (render_finding("warn", warning)) }
-        @if let Ok((earlier, _)) = &earlier_events { (replay_form(named, earlier)) }
+        @for warning in &earlier.warnings { (render_finding("warn", warning)) }
+        (replay_form(named, &earlier))
     };
-    let back_link =
-        html! { a.button href=(link(Some(named.tenant), "/accounts")) { "The tenant's accounts" } };
+    let back_link = html! { a.button href=(link(Some(&named.tenant), "/accounts")) { "The tenant's accounts" } };
     Page::new("Earlier events", body)
         .with_actions(back_link)
         .into()
-}
-
-pub(crate) async fn show_replay(visit: Arc<Visit>) -> Result<Reply> {
-    offer_replay(&visit, &NamedAccount::read(&visit)?, &[]).await
 }
 
 pub(crate) async fn replay(visit: Arc<Visit>) -> Result<Reply> {
@@ -318,7 +311,7 @@ pub(crate) async fn replay(visit: Arc<Visit>) -> Result<Reply> {
     let call = ApiCall::new(Method::POST, &format!("{}/replay", named_account.path()));
     let (job, _): (Replay, _) = visit.client.send(call.with_json(&settings)).await?;
     Ok(Reply::Redirect(link(
-        Some(named_account.tenant),
+        Some(&named_account.tenant),
         &format!("/replays/{}", job.id),
     )))
 }

@@ -154,8 +154,7 @@ fn http_sections(visit: &Visit, settings: &Value) -> Vec<Section> {
 
 impl ObjectForm for DestinationForm {
     const NOUN: &str = "destination";
-    const ON_DELETION: &str =
-        "The events in its backlog will be parked. This fails while a route uses the destination.";
+    const ON_DELETION: &str = "Delete this destination? Its secrets cannot be restored.";
     const HAS_TRIAL: bool = true;
 
     async fn describe(visit: &Visit, draft: &mut Draft) -> Result<()> {

@@ -3,17 +3,19 @@
 use std::sync::Arc;
 
 use axum::http::{Method, StatusCode};
-use hookgate_control::{Finding, Trial};
+use hookgate_control::{EMPTY_PLAN, Finding, Trial};
 use maud::{Markup, html};
 use serde::de::{DeserializeOwned, IgnoredAny};
 use serde_json::{Value, json};
 
+use super::plan::{self, Plan};
 use super::preview;
 use crate::client::{ApiCall, Problem, Result};
 use crate::form::{self, Input, Section};
+use crate::message::Message;
 use crate::model::TenantObject;
-use crate::view::components::{action_button, confirmation};
-use crate::view::form::{Form, render_finding};
+use crate::view::components::action_button;
+use crate::view::form::Form;
 use crate::view::layout::{Page, Reply};
 use crate::view::wording::with_labels;
 use crate::visit::{Visit, encode_path_segment};
@@ -22,7 +24,7 @@ use crate::visit::{Visit, encode_path_segment};
 pub(crate) trait ObjectForm: 'static {
     /// The name of one object. The API's collection and the console's section have an `s` appended.
     const NOUN: &str;
-    /// The consequence of deleting an object.
+    /// The question before a deletion. The API adds the effects on events.
     const ON_DELETION: &str;
     /// Whether each object has a page besides its form.
     const HAS_PAGE: bool = true;
@@ -35,6 +37,11 @@ pub(crate) trait ObjectForm: 'static {
     /// Checks the submitted settings, and removes any that exist only in the form.
     fn finish(_settings: &mut Value) -> Result<()> {
         Ok(())
+    }
+
+    /// Returns the query with which a trial gets the inputs that do not belong to the object.
+    fn trial_query(_visit: &Visit) -> String {
+        String::new()
     }
 
     /// Saves the inputs that do not belong to the object. `check` makes the API validate the object without saving it.
@@ -100,18 +107,54 @@ async fn load_draft<F: ObjectForm>(visit: &Visit) -> Result<Draft> {
     Ok(draft)
 }
 
-fn form_page<F: ObjectForm>(
+/// The reason why a submitted form is shown again.
+enum Unsaved {
+    Rejected(Problem),
+    Tried(Trial),
+    Unconfirmed(Plan),
+}
+
+async fn deletion_question<F: ObjectForm>(visit: &Visit, etag: &str) -> Markup {
+    let path = object_path::<F>(&visit.object);
+    let dry_run = plan::dry_run::<Option<Vec<Finding>>>(visit, ApiCall::new(Method::DELETE, &path));
+    let plan = dry_run.await.map(|(warnings, id)| Plan {
+        id,
+        warnings: warnings.unwrap_or_default(),
+    });
+    plan::question("Delete", F::ON_DELETION, &plan, |id| {
+        let label = format!("Delete the {}", F::NOUN);
+        action_button(
+            &visit.link(&format!("{path}/edit")),
+            "delete",
+            &label,
+            "danger",
+            &[("etag", etag), (plan::FIELD, id)],
+        )
+    })
+}
+
+async fn form_page<F: ObjectForm>(
     visit: &Visit,
     mut draft: Draft,
-    problem: Option<&Problem>,
-    trial: Option<&Trial>,
+    unsaved: Option<Unsaved>,
 ) -> Result<Reply> {
+    let (problem, trial, plan) = match &unsaved {
+        Some(Unsaved::Rejected(problem)) => (Some(problem), None, None),
+        Some(Unsaved::Tried(trial)) => (None, Some(trial), None),
+        Some(Unsaved::Unconfirmed(plan)) => (None, None, Some(plan)),
+        None => (None, None, None),
+    };
     let noun = F::NOUN;
     let is_new = draft.is_new();
     let mut hidden_fields = visit.fields.select(&["provider", "kind"]);
     // A form that is shown again keeps the tag of the object that the visitor first saw.
     let etag = visit.fields.get("etag").or(draft.etag.as_deref());
     hidden_fields.extend(etag.map(|etag| ("etag", etag)));
+    hidden_fields.extend(plan.map(|plan| (plan::FIELD, plan.id.as_str())));
+    let actions = match etag.filter(|_| !is_new) {
+        Some(etag) => deletion_question::<F>(visit, etag).await,
+        None => Markup::default(),
+    };
     if is_new {
         draft.settings["name"] = draft.name.as_str().into();
         draft
@@ -132,7 +175,7 @@ fn form_page<F: ObjectForm>(
     let form = Form {
         settings: &draft.settings,
         hidden: hidden_fields,
-        tried: trial.map(|_| &visit.fields),
+        tried: (trial.is_some() || plan.is_some()).then_some(&visit.fields),
         has_trial: F::HAS_TRIAL,
         back_url: Some(page_url::<F>(visit, &visit.object)),
         ..Form::new(
@@ -141,25 +184,19 @@ fn form_page<F: ObjectForm>(
             problem.map(|problem| (&visit.fields, problem)),
         )
     };
-    let url = visit.link(&format!("{}/edit", object_path::<F>(&visit.object)));
-    let delete_button = action_button(
-        &url,
-        "delete",
-        &format!("Delete the {noun}"),
-        "danger",
-        &[("etag", etag.unwrap_or_default())],
-    );
-    let body = html! { (draft.introduction) (form) @if let Some(trial) = trial { (preview::render_trial(visit, trial)) } };
+    let body = html! {
+        @if let Some(plan) = plan { (plan) }
+        (draft.introduction) (form)
+        @if let Some(trial) = trial { (preview::render_trial(visit, trial)) }
+    };
     Page::new(title, body)
-        .with_actions(
-            html! { @if !is_new { (confirmation("Delete", F::ON_DELETION, delete_button)) } },
-        )
+        .with_actions(actions)
         .with_problem(problem)
         .into()
 }
 
 pub(crate) async fn show<F: ObjectForm>(visit: Arc<Visit>) -> Result<Reply> {
-    form_page::<F>(&visit, load_draft::<F>(&visit).await?, None, None)
+    form_page::<F>(&visit, load_draft::<F>(&visit).await?, None).await
 }
 
 /// Creates an object under the submitted name, in the collection at `target`. Returns its name and the API's response.
@@ -213,6 +250,7 @@ pub(super) async fn change<T: DeserializeOwned>(
 ) -> Result<T> {
     match visit.send(call.with_expected_etag(Some(etag))).await {
         Ok((object, _)) => Ok(object),
+        Err(problem) if problem.is_about_plan() => Err(plan::explain(problem)),
         Err(problem) if problem.status() == StatusCode::PRECONDITION_FAILED => {
             let message = format!("somebody else has changed this {noun}, so nothing was saved");
             Err(Problem::new(problem.status(), &message)
@@ -243,7 +281,8 @@ fn submitted_settings<F: ObjectForm>(visit: &Visit, draft: &Draft) -> Result<Val
 
 async fn run_trial<F: ObjectForm>(visit: &Visit, draft: &Draft) -> Result<Trial> {
     let settings = submitted_settings::<F>(visit, draft)?;
-    let mut trial: Trial = send::<F, _>(visit, draft, Method::POST, "/preview", &settings).await?;
+    let suffix = format!("/preview{}", F::trial_query(visit));
+    let mut trial: Trial = send::<F, _>(visit, draft, Method::POST, &suffix, &settings).await?;
     remove_unused_warning(&mut trial.warnings);
     Ok(trial)
 }
@@ -253,15 +292,40 @@ fn remove_unused_warning(warnings: &mut Vec<Finding>) {
     warnings.retain(|warning| !warning.message.starts_with("no route uses"));
 }
 
-async fn save<F: ObjectForm>(visit: &Visit, draft: &Draft) -> Result<TenantObject<IgnoredAny>> {
-    let settings = submitted_settings::<F>(visit, draft)?;
+/// Returns the plan of a change to an existing object. The change itself reports any problem, with its precondition.
+async fn plan_of<F: ObjectForm>(visit: &Visit, draft: &Draft, settings: &Value) -> Option<Plan> {
+    draft.etag.as_ref()?;
+    let call = ApiCall::new(Method::PUT, &object_path::<F>(&visit.object)).with_json(settings);
+    let call = call.with_expected_etag(visit.fields.get("etag"));
+    let (object, id) = plan::dry_run::<TenantObject>(visit, call).await.ok()?;
+    Some(Plan {
+        id,
+        warnings: with_labels(&draft.sections, &object.warnings),
+    })
+}
+
+async fn save<F: ObjectForm>(
+    visit: &Visit,
+    draft: &Draft,
+) -> std::result::Result<TenantObject, Unsaved> {
+    let settings = submitted_settings::<F>(visit, draft).map_err(Unsaved::Rejected)?;
+    let id = match plan_of::<F>(visit, draft, &settings).await {
+        Some(plan) if plan.needs_confirmation(visit) => return Err(Unsaved::Unconfirmed(plan)),
+        Some(plan) => plan.id,
+        None => EMPTY_PLAN.into(),
+    };
     let dry_run = async {
         send::<F, IgnoredAny>(visit, draft, Method::PUT, "?dry_run=true", &settings)
             .await
             .map(drop)
     };
-    F::save_related(visit, dry_run).await?;
-    send::<F, _>(visit, draft, Method::PUT, "", &settings).await
+    F::save_related(visit, dry_run)
+        .await
+        .map_err(Unsaved::Rejected)?;
+    let query = format!("?{}={id}", plan::FIELD);
+    send::<F, _>(visit, draft, Method::PUT, &query, &settings)
+        .await
+        .map_err(Unsaved::Rejected)
 }
 
 /// Sends the settings to the object's path, followed by `suffix`.
@@ -287,46 +351,40 @@ async fn send<F: ObjectForm, T: DeserializeOwned>(
     }
 }
 
-/// Leads to the page at `url`, after showing the warnings about a change that has been saved.
+/// Leads to the page at `url`, which says that a change has been saved, and shows its warnings.
+#[expect(clippy::unnecessary_wraps, reason = "every caller is a handler")]
 pub(super) fn redirect_after_save(url: String, warnings: &[Finding]) -> Result<Reply> {
-    redirect_with_warnings(url, "Saved, with warnings", warnings)
-}
-
-/// Leads to the page at `url`, after showing any warnings under `title`.
-pub(super) fn redirect_with_warnings(
-    url: String,
-    title: &'static str,
-    warnings: &[Finding],
-) -> Result<Reply> {
-    if warnings.is_empty() {
-        return Ok(Reply::Redirect(url));
-    }
-    let body = html! { @for warning in warnings { (render_finding("warn", warning)) } a.button.primary href=(url) { "Continue" } };
-    Page::new(title, body).into()
+    let text = if warnings.is_empty() {
+        "saved"
+    } else {
+        "saved, with warnings"
+    };
+    Ok(Reply::Result(
+        url,
+        Message::done(text).with_warnings(warnings),
+    ))
 }
 
 pub(crate) async fn submit<F: ObjectForm>(visit: Arc<Visit>) -> Result<Reply> {
     if visit.fields.get("action") == Some("delete") {
-        let warnings = change_object::<F, Option<Vec<Finding>>>(
-            &visit,
-            ApiCall::new(Method::DELETE, &object_path::<F>(&visit.object)),
-        )
-        .await?;
-        return redirect_with_warnings(
+        let call = plan::confirmed(&visit, Method::DELETE, &object_path::<F>(&visit.object));
+        let warnings = change_object::<F, Option<Vec<Finding>>>(&visit, call).await?;
+        let message = Message::done(&format!(
+            "the {} `{}` has been deleted",
+            F::NOUN,
+            visit.object
+        ));
+        return Ok(Reply::Result(
             page_url::<F>(&visit, ""),
-            "Deleted, with warnings",
-            &warnings.unwrap_or_default(),
-        );
+            message.with_warnings(&warnings.unwrap_or_default()),
+        ));
     }
     let draft = load_draft::<F>(&visit).await?;
     if F::HAS_TRIAL && visit.fields.get("action") == Some("try") {
-        let trial_result = run_trial::<F>(&visit, &draft).await;
-        return form_page::<F>(
-            &visit,
-            draft,
-            trial_result.as_ref().err(),
-            trial_result.as_ref().ok(),
-        );
+        let unsaved = run_trial::<F>(&visit, &draft)
+            .await
+            .map_or_else(Unsaved::Rejected, Unsaved::Tried);
+        return form_page::<F>(&visit, draft, Some(unsaved)).await;
     }
     match save::<F>(&visit, &draft).await {
         Ok(mut object) => {
@@ -334,6 +392,6 @@ pub(crate) async fn submit<F: ObjectForm>(visit: Arc<Visit>) -> Result<Reply> {
             let warnings = with_labels(&draft.sections, &object.warnings);
             redirect_after_save(page_url::<F>(&visit, &object.name), &warnings)
         }
-        Err(problem) => form_page::<F>(&visit, draft, Some(&problem), None),
+        Err(unsaved) => form_page::<F>(&visit, draft, Some(unsaved)).await,
     }
 }

@@ -2,19 +2,39 @@
 
 use std::sync::Arc;
 
+use axum::http::Method;
 use hookgate_control::{ParkedEvent, ParkedKey};
 use maud::{Markup, html};
-use serde_json::json;
+use percent_encoding::percent_decode_str;
+use serde_json::{Value, json};
 
-use crate::client::{Problem, Result};
+use super::plan;
+use crate::client::{ApiCall, Problem, Result};
+use crate::message::Message;
 use crate::model::List;
-use crate::view::components::{action_button, badge, confirmation, empty_state, notice, table};
+use crate::view::components::{action_button, badge, confirmation, empty_state, table};
 use crate::view::format::{count, number, time_ago};
 use crate::view::layout::{Page, Reply};
 use crate::visit::{Visit, link, with_query};
 
+/// The fields that select the events, which have the names of the API's parameters.
+const FILTER: [&str; 2] = ["key", "destination"];
+
 pub(super) fn url(tenant: &str, key: &str) -> String {
-    link(Some(tenant), &with_query("/parked/key", &[("key", key)]))
+    url_at(tenant, key, None)
+}
+
+/// Returns the page of a key's events at one destination, or at all.
+pub(super) fn url_at(tenant: &str, key: &str, destination: Option<&str>) -> String {
+    let mut query = vec![("key", key)];
+    query.extend(destination.map(|name| ("destination", name)));
+    link(Some(tenant), &with_query("/parked/key", &query))
+}
+
+/// Returns the provider's ordering key, if the key's name has only its digest.
+pub(super) fn hidden_ordering_key(key: &ParkedKey) -> Option<String> {
+    let ordering_key = percent_decode_str(key.subject.as_ref()?).decode_utf8_lossy();
+    (!key.key.ends_with(&*ordering_key)).then(|| ordering_key.into_owned())
 }
 
 pub(super) fn render_state(key: &ParkedKey) -> Markup {
@@ -40,30 +60,109 @@ fn lacks_route(key: &ParkedKey) -> bool {
     error.is_some_and(|error| error.starts_with("no route "))
 }
 
-fn render_actions(visit: &Visit, key: &ParkedKey) -> Markup {
-    let url = visit.link("/parked/key");
-    let hidden_fields = [("key", key.key.as_str())];
-    let button = |action, label, class| action_button(&url, action, label, class, &hidden_fields);
-    let question = format!(
-        "Remove {} of this key without delivering anything?",
-        count(key.count, "event")
-    );
-    let is_at_destination = key.events.iter().any(|event| event.destination.is_some());
-    if lacks_route(key) && !is_at_destination && !visit.is_operator() {
-        return button("retry", "Retry", "primary");
+fn change_request(action: &str, filter: &[(&str, &str)]) -> Value {
+    json!({ "action": action, "filter": filter.iter().copied().collect::<Value>() })
+}
+
+/// Describes the events that an action removes from a key.
+fn describe_removal(action: &str, key: &ParkedKey) -> String {
+    let places = match &key.destinations[..] {
+        [] => "all destinations".into(),
+        names => names.join(", "),
+    };
+    let id = key.events.first().map_or("", |event| &event.id);
+    match (action, key.skipped_items.first()) {
+        ("skip", Some(item)) => format!(
+            "item {} of {} of the event {id} at {}",
+            item.number, item.count, item.destination
+        ),
+        ("skip", None) => format!("the event {id} at {places}"),
+        _ => format!("{} at {places}", count(key.count, "event")),
     }
-    // An update closes a question whose markup has changed, so one that was opened for an earlier failure does not stay open.
-    let first = key.events.first();
-    let skip_button = html! {
-        div data-event=[first.map(|event| &event.id)] data-error=[first.and_then(|event| event.error.as_ref())] {
-            (button("skip", "Skip the event", "danger"))
-        }
+}
+
+/// Shows the question for `skip` or `drop` as a dry run answers it, unless the action would remove nothing.
+async fn removal_question(visit: &Visit, action: &str, filter: &[(&str, &str)]) -> Markup {
+    let (label, button, consequence) = match action {
+        "skip" => (
+            "Skip",
+            "Skip the event",
+            "without delivering it, and retry the others",
+        ),
+        _ => ("Drop", "Drop all events", "without delivering anything"),
+    };
+    let call = ApiCall::new(Method::POST, "/parked").with_json(&change_request(action, filter));
+    let (found, id) = match plan::dry_run::<List<ParkedKey>>(visit, call).await {
+        Ok(result) => result,
+        Err(problem) => return plan::question(label, "", &Err(problem), |_| Markup::default()),
     };
     html! {
-        (confirmation("Drop", &question, button("drop", "Drop all events", "danger")))
-        (confirmation("Skip", "Remove the event that failed without delivering it, and retry the others? If one item of a split event failed, only that item is removed.", skip_button))
+        @if let Some(key) = found.items.first() {
+            @let hidden = [filter, &[(plan::FIELD, &id)]].concat();
+            // An update closes a question whose markup has changed, so one that was opened for an earlier failure does not stay open.
+            @let button = html! {
+                div data-error=[key.events.first().and_then(|event| event.error.as_ref())] {
+                    (action_button(&visit.link("/parked/key"), action, button, "danger", &hidden))
+                }
+            };
+            (confirmation(label, &format!("Remove {} {consequence}?", describe_removal(action, key)), button))
+        }
+    }
+}
+
+async fn render_actions(visit: &Visit, key: &ParkedKey) -> Markup {
+    let filter = visit.fields.select(&FILTER);
+    // Skipping concerns only the destination at which the first event has failed.
+    let failed_at = key
+        .events
+        .first()
+        .and_then(|event| event.destination.as_deref());
+    let failed_at = failed_at.filter(|name| key.destinations.iter().any(|other| other == name));
+    let mut skip_filter = vec![("key", key.key.as_str())];
+    skip_filter.extend(
+        failed_at
+            .or(visit.fields.get("destination"))
+            .map(|name| ("destination", name)),
+    );
+    let button = |action, label, class| {
+        action_button(&visit.link("/parked/key"), action, label, class, &filter)
+    };
+    html! {
+        (removal_question(visit, "drop", &filter).await)
+        (removal_question(visit, "skip", &skip_filter).await)
         @if key.retrying { (button("stop", "Stop retrying", "")) } @else { (button("retry", "Retry", "primary")) }
     }
+}
+
+/// Lists each destination's failure, if the key is parked for several.
+async fn render_destinations(visit: &Visit, key: &ParkedKey) -> Result<Markup> {
+    if key.destinations.len() < 2 {
+        return Ok(Markup::default());
+    }
+    let mut parts = Vec::new();
+    for name in &key.destinations {
+        let query = [
+            ("key", key.key.as_str()),
+            ("destination", name),
+            ("events", "0"),
+        ];
+        let found: List<ParkedKey> = visit.get(&with_query("/parked", &query)).await?;
+        parts.extend(found.items.into_iter().map(|part| (name, part)));
+    }
+    let rows = html! {
+        @for (name, part) in &parts {
+            @let first = part.events.first().cloned().unwrap_or_default();
+            tr {
+                td { a href=(url_at(&key.tenant, &key.key, Some(name))) { bdi { (name) } } }
+                td data-label="Events" { (number(part.count)) }
+                td.clip.mono data-label="First event" { bdi { (first.id) } }
+                td.wide data-label="Error" { samp { (first.error.unwrap_or_default()) } }
+            }
+        }
+    };
+    Ok(
+        html! { div.card.flush { (table(&["Parked for", "Events", "First event", "Error"], rows)) } },
+    )
 }
 
 fn chosen_key(visit: &Visit) -> Result<&str> {
@@ -73,60 +172,104 @@ fn chosen_key(visit: &Visit) -> Result<&str> {
         .ok_or_else(|| Problem::not_found("key"))
 }
 
+async fn render_key(visit: &Visit, key: &ParkedKey) -> Result<Markup> {
+    let all_events = with_query(&visit.link("/events"), &[("key", &key.key)]);
+    Ok(html! {
+        dl.card.facts {
+            div { dt { "State" } dd { (render_state(key)) } }
+            div { dt { "Source" } dd { (key.source) } }
+            @if let Some(text) = hidden_ordering_key(key) { div { dt { "Ordering key" } dd { bdi { (text) } } } }
+            @if let Some(name) = visit.fields.get("destination") {
+                div { dt { "Only at" } dd { bdi { (name) } " " a href=(url(&key.tenant, &key.key)) { "Show all destinations" } } }
+            }
+            div { dt { "Events" } dd { (number(key.count)) } }
+            div { dt { "Parked" } dd { (time_ago(Some(key.since), visit.now)) } }
+        }
+        (render_destinations(visit, key).await?)
+        div.card.flush { (table(&["Type", "Id", "Destination", "Attempts", "Error"], html! { @for event in &key.events { (event_row(visit, key, event)) } })) }
+        @if (key.events.len() as u64) < key.count {
+            p.muted { "These are the first " (key.events.len()) " of " (count(key.count, "event")) ". " a href=(all_events) { "Search for all of them" } "." }
+        }
+        p.muted {
+            @if lacks_route(key) {
+                "Change " a href=(visit.link("/routes")) { "the routes" } " so that they deliver, skip or drop this type"
+            } @else {
+                "Fix the cause at the destination"
+            }
+            ", then retry. The events are delivered in order."
+        }
+    })
+}
+
 pub(crate) async fn show(visit: Arc<Visit>) -> Result<Reply> {
     let name = chosen_key(&visit)?;
-    let matching_keys: List<ParkedKey> =
-        visit.get(&with_query("/parked", &[("key", name)])).await?;
+    let target = with_query("/parked", &visit.fields.select(&FILTER));
+    let matching_keys: List<ParkedKey> = visit.get(&target).await?;
     let key = matching_keys.items.first();
     let body = html! {
         div data-refresh=[key.is_some_and(|key| key.retrying).then_some(1)] data-progress {
-            @if visit.fields.get("unchanged").is_some() {
-                (notice("warn", "nothing was changed", Some("someone else may have been first, or these events are not yours to remove")))
-            }
-            @if visit.fields.get("item").is_some() {
-                (notice("warn", "the failed item was skipped", Some("the other items of its event are delivered in order")))
-            }
             @if let Some(key) = key {
-                dl.card.facts {
-                    div { dt { "State" } dd { (render_state(key)) } }
-                    div { dt { "Source" } dd { (key.source) } }
-                    div { dt { "Events" } dd { (number(key.count)) } }
-                    div { dt { "Parked" } dd { (time_ago(Some(key.since), visit.now)) } }
-                }
-                div.card.flush { (table(&["Type", "Id", "Destination", "Attempts", "Error"], html! { @for event in &key.events { (event_row(&visit, key, event)) } })) }
-                p.muted {
-                    @if lacks_route(key) {
-                        "Change " a href=(visit.link("/routes")) { "the routes" } " so that they deliver, skip or drop this type"
-                    } @else {
-                        "Fix the cause at the destination"
-                    }
-                    ", then retry. The events are delivered in order."
-                }
+                (render_key(&visit, key).await?)
             } @else {
-                div.card.flush { (empty_state("This key is not parked", html! {
+                @let title = if visit.fields.get("destination").is_some() { "This key is not parked for this destination" } else { "This key is not parked" };
+                div.card.flush { (empty_state(title, html! {
                     a href=(with_query(&visit.link("/events"), &[("key", name)])) { "Its events" } " show what became of them."
                 })) }
             }
         }
     };
-    let buttons = key
-        .filter(|_| visit.can_act())
-        .map(|key| render_actions(&visit, key));
-    Page::new(name, body)
-        .with_actions(buttons.unwrap_or_default())
-        .into()
+    let buttons = match key.filter(|_| visit.can_act()) {
+        Some(key) => render_actions(&visit, key).await,
+        None => Markup::default(),
+    };
+    Page::new(name, body).with_actions(buttons).into()
+}
+
+fn describe_result(action: &str, key: &ParkedKey) -> Message {
+    match action {
+        "retry" => Message::done("the key is being retried"),
+        "stop" => Message::done("the retry has been stopped"),
+        "skip" if !key.skipped_items.is_empty() => Message::new(
+            "good",
+            &format!(
+                "the failed item was skipped: {}",
+                describe_removal(action, key)
+            ),
+            Some("the other items of its event are delivered in order"),
+        ),
+        _ => Message::done(&format!("removed {}", describe_removal(action, key))),
+    }
 }
 
 pub(crate) async fn change(visit: Arc<Visit>) -> Result<Reply> {
-    let key = chosen_key(&visit)?;
-    let request_body = json!({ "action": visit.fields.get("action"), "filter": { "key": key } });
-    let changed_keys: List<ParkedKey> = visit.post("/parked", &request_body).await?;
-    let notice_parameter = match changed_keys.items.first() {
-        None => "&unchanged=1",
-        Some(key) if key.skipped_items.is_empty() => "",
-        Some(_) => "&item=1",
+    let name = chosen_key(&visit)?;
+    let action = visit.fields.get("action").unwrap_or_default();
+    let call = match action {
+        "retry" | "stop" => ApiCall::new(Method::POST, "/parked"),
+        _ => plan::confirmed(&visit, Method::POST, "/parked"),
     };
-    Ok(Reply::Redirect(
-        visit.link(&with_query("/parked/key", &[("key", key)])) + notice_parameter,
+    let filter = visit.fields.select(&FILTER);
+    let call = call.with_json(&change_request(action, &filter));
+    let (changed, _): (List<ParkedKey>, _) = visit.send(call).await.map_err(plan::explain)?;
+    let unchanged = || {
+        Message::new(
+            "warn",
+            "nothing was changed",
+            Some("someone else may have been first"),
+        )
+    };
+    let message = changed
+        .items
+        .first()
+        .map_or_else(unchanged, |key| describe_result(action, key));
+    // After a removal, the key may still be parked for other destinations.
+    let query = if matches!(action, "retry" | "stop") {
+        filter
+    } else {
+        vec![("key", name)]
+    };
+    Ok(Reply::Result(
+        with_query(&visit.link("/parked/key"), &query),
+        message,
     ))
 }

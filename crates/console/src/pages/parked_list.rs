@@ -11,6 +11,7 @@ use serde_json::json;
 
 use super::{page_target, parked};
 use crate::client::Result;
+use crate::message::Message;
 use crate::model::List;
 use crate::view::components::{
     action_button, confirmation, empty_state, field, notice, pager, table,
@@ -31,6 +32,9 @@ const SUMMARY_TIMEOUT: Duration = Duration::from_secs(3);
 /// The maximum number of causes that are shown.
 const MAX_CAUSES: usize = 10;
 
+/// The length from which a cause is cut off. The page of a key has the whole error.
+const MAX_CAUSE_BYTES: usize = 200;
+
 /// The time after which "Retry all" asks to be continued. A proxy may close a connection that is idle for a minute.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -40,7 +44,21 @@ struct Cause {
     tenant: String,
     /// `None` if the keys are parked for all destinations.
     destination: Option<String>,
-    error: String,
+    /// The error without its ids, times and the like.
+    pattern: String,
+}
+
+/// Removes the words that are too long for a status and have a digit, and the id of the event that has failed.
+fn error_pattern(error: &str, id: &str) -> String {
+    let provider_id = id.split('~').next().unwrap_or_default();
+    let words = error.split(|c: char| !c.is_alphanumeric() && !"-_".contains(c));
+    let is_variable = |word: &&str| {
+        *word == provider_id || (word.len() > 3 && word.contains(|c: char| c.is_ascii_digit()))
+    };
+    words
+        .filter(|word| !is_variable(word))
+        .collect::<Vec<_>>()
+        .join(" ")
 }
 
 /// The first keys that match the filter, whichever page is shown.
@@ -48,8 +66,8 @@ struct Cause {
 struct Summary {
     keys: u64,
     retrying: u64,
-    /// The number of keys with each cause, without those that are being retried.
-    causes: BTreeMap<Cause, u64>,
+    /// The number of keys with each cause, without those that are being retried, and the first one's error.
+    causes: BTreeMap<Cause, (u64, String)>,
     is_complete: bool,
 }
 
@@ -83,14 +101,18 @@ impl Summary {
             return;
         }
         let ParkedEvent {
-            destination, error, ..
+            id,
+            destination,
+            error,
+            ..
         } = key.events.into_iter().next().unwrap_or_default();
+        let error = error.unwrap_or_default();
         let cause = Cause {
             tenant: key.tenant,
             destination,
-            error: error.unwrap_or_default(),
+            pattern: error_pattern(&error, &id),
         };
-        *self.causes.entry(cause).or_default() += 1;
+        self.causes.entry(cause).or_insert((0, error)).0 += 1;
     }
 
     fn describe_key_count(&self, keys: u64) -> String {
@@ -103,18 +125,18 @@ impl Summary {
 
     fn render_causes(&self) -> Markup {
         let mut causes: Vec<_> = self.causes.iter().collect();
-        causes.sort_by_key(|(_, keys)| Reverse(**keys));
+        causes.sort_by_key(|(_, (keys, _))| Reverse(*keys));
         let rows = html! {
-            @for (cause, keys) in causes.iter().take(MAX_CAUSES) {
+            @for (cause, (keys, error)) in causes.iter().take(MAX_CAUSES) {
                 @let filter = Vec::from_iter(cause.destination.as_ref().map(|name| ("destination", name)));
                 tr {
-                    td.wide { bdi { (cause.error) } }
+                    td.wide { bdi { (&error[..error.floor_char_boundary(MAX_CAUSE_BYTES)]) @if error.len() > MAX_CAUSE_BYTES { "…" } } }
                     td data-label="Destination" {
                         a href=(link(Some(&cause.tenant), &with_query("/parked", &filter))) {
                             bdi { @if let Some(name) = &cause.destination { (name) } @else { "All of " (cause.tenant) } }
                         }
                     }
-                    td data-label="Keys" { (number(**keys)) }
+                    td data-label="Keys" { (number(*keys)) }
                 }
             }
         };
@@ -134,7 +156,8 @@ fn key_row(visit: &Visit, key: &ParkedKey, can_retry: bool) -> Markup {
         tr {
             td.clip.mono {
                 @if can_retry { input.select type="checkbox" name="selected" value=(key.key) aria-label={ "Select " (key.key) }; }
-                a href=(parked::url(&key.tenant, &key.key)) { bdi { (key.key) } }
+                a href=(parked::url_at(&key.tenant, &key.key, visit.fields.get("destination"))) { bdi { (key.key) } }
+                @if let Some(text) = parked::hidden_ordering_key(key) { p.muted { bdi { (text) } } }
             }
             td data-label="State" { (parked::render_state(key)) }
             td data-label="Source" { (visit.source_name(&key.tenant, &key.source)) }
@@ -177,7 +200,7 @@ pub(crate) async fn list(visit: Arc<Visit>) -> Result<Reply> {
     let page: List<ParkedKey> = visit.get(&page_target(&visit, "/parked", &filter)).await?;
     let summary = Summary::read(&visit, &filter).await?;
     let url = visit.link("/parked");
-    let can_retry = visit.can_act_on_list();
+    let can_retry = visit.can_act();
     let rest = visit.fields.get("rest");
     let body = html! {
         form.filters role="search" {
@@ -207,18 +230,20 @@ pub(crate) async fn list(visit: Arc<Visit>) -> Result<Reply> {
     Page::new("Parked keys", body).with_actions(actions).into()
 }
 
-/// Retries the keys that match `filter`. Returns the position from which to continue, if time has run out.
-async fn retry_all(visit: &Visit, filter: &BTreeMap<&str, &str>) -> Result<Option<String>> {
+/// Retries the keys that match `filter`. Returns their number, and the position from which to continue if time has run out.
+async fn retry_all(
+    visit: &Visit,
+    filter: &BTreeMap<&str, &str>,
+) -> Result<(usize, Option<String>)> {
+    let mut keys = 0;
     let started = Instant::now();
     let mut cursor = visit.fields.get("rest").map(str::to_owned);
     loop {
         let request_body = json!({ "action": "retry", "filter": filter, "after": cursor });
-        cursor = visit
-            .post::<List<ParkedKey>>("/parked", &request_body)
-            .await?
-            .next;
+        let page: List<ParkedKey> = visit.post("/parked", &request_body).await?;
+        (keys, cursor) = (keys + page.items.len(), page.next);
         if cursor.is_none() || started.elapsed() >= RETRY_TIMEOUT {
-            return Ok(cursor);
+            return Ok((keys, cursor));
         }
     }
 }
@@ -226,19 +251,31 @@ async fn retry_all(visit: &Visit, filter: &BTreeMap<&str, &str>) -> Result<Optio
 pub(crate) async fn retry(visit: Arc<Visit>) -> Result<Reply> {
     let mut query = visit.fields.select(&FILTER);
     let mut filter: BTreeMap<_, _> = query.iter().copied().collect();
+    let mut keys = 0;
     let mut resume_cursor = None;
     if visit.fields.get("action") == Some("all") {
-        resume_cursor = retry_all(&visit, &filter).await?;
+        (keys, resume_cursor) = retry_all(&visit, &filter).await?;
     }
     for key in visit.fields.get_all("selected") {
         filter.insert("key", key);
         let change = json!({ "action": "retry", "filter": filter });
-        visit.post::<List<ParkedKey>>("/parked", &change).await?;
+        keys += visit
+            .post::<List<ParkedKey>>("/parked", &change)
+            .await?
+            .items
+            .len();
     }
     query.extend(
         resume_cursor
             .as_deref()
             .map(|resume_cursor| ("rest", resume_cursor)),
     );
-    Ok(Reply::Redirect(with_query(&visit.link("/parked"), &query)))
+    let message = match keys {
+        0 => Message::new("warn", "no key was retried", None),
+        _ => Message::done(&format!("retrying {}", count(keys as u64, "key"))),
+    };
+    Ok(Reply::Result(
+        with_query(&visit.link("/parked"), &query),
+        message,
+    ))
 }

@@ -4,16 +4,17 @@ use std::sync::Arc;
 
 use axum::http::Method;
 use hookgate_control::Timestamp;
-use maud::{Markup, html};
+use maud::html;
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 use serde_json::json;
 
 use crate::client::{ApiCall, Problem, Result};
 use crate::form::{self, Input, InputKind, Section};
-use crate::view::components::{action_button, confirmation, notice, one_time_secret};
+use crate::message::Message;
+use crate::view::components::{action_button, confirmation};
 use crate::view::form::Form;
-use crate::view::format::time;
+use crate::view::format::time_part;
 use crate::view::layout::{Page, Reply};
 use crate::visit::Visit;
 
@@ -36,8 +37,7 @@ fn form_sections() -> [Section; 1] {
     ])]
 }
 
-/// `result` describes the action that has just succeeded, if any.
-fn links_page(visit: &Visit, result: &Markup, problem: Option<&Problem>) -> Result<Reply> {
+fn links_page(visit: &Visit, problem: Option<&Problem>) -> Result<Reply> {
     let sections = form_sections();
     let form = Form::new(
         &sections,
@@ -46,7 +46,6 @@ fn links_page(visit: &Visit, result: &Markup, problem: Option<&Problem>) -> Resu
     );
     let body = html! {
         div.introduction { p { "A link opens this tenant's portal once, where its user manages the tenant's sources, destinations, routes and events." } }
-        (result)
         (form)
     };
     let end = confirmation(
@@ -69,7 +68,7 @@ fn links_page(visit: &Visit, result: &Markup, problem: Option<&Problem>) -> Resu
 pub(crate) async fn show(visit: Arc<Visit>) -> Result<Reply> {
     visit.require(visit.is_admin())?;
     visit.get::<IgnoredAny>("").await?;
-    links_page(&visit, &Markup::default(), None)
+    links_page(&visit, None)
 }
 
 pub(crate) async fn change(visit: Arc<Visit>) -> Result<Reply> {
@@ -78,15 +77,21 @@ pub(crate) async fn change(visit: Arc<Visit>) -> Result<Reply> {
         visit
             .send::<IgnoredAny>(ApiCall::new(Method::DELETE, "/sessions"))
             .await?;
-        let ended_notice = notice("good", "the tenant's links and sessions have ended", None);
-        return links_page(&visit, &ended_notice, None);
+        let message = Message::done("the tenant's links and sessions have ended");
+        return Ok(Reply::Result(visit.link("/portal-links"), message));
     }
     let settings = form::apply(&form_sections(), &json!({}), &visit.fields)?;
     match visit.post::<PortalLink>("/portal-links", &settings).await {
         Ok(link) => {
-            let notes = html! { "It must be opened by " (time(link.expires_at)) " UTC. Opening it in this browser would replace your own session." };
-            links_page(&visit, &one_time_secret("New link", &link.url, notes), None)
+            let description = format!(
+                "It must be opened by {} UTC. Opening it in this browser would replace your own session.",
+                time_part(link.expires_at, 0..19)
+            );
+            Ok(Reply::Result(
+                visit.link("/portal-links"),
+                Message::secret("New link", link.url, description),
+            ))
         }
-        Err(problem) => links_page(&visit, &Markup::default(), Some(&problem)),
+        Err(problem) => links_page(&visit, Some(&problem)),
     }
 }

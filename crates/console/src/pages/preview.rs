@@ -65,21 +65,30 @@ fn render_trial_event(visit: &Visit, tried: &TriedEvent, is_open: bool) -> Marku
     let has_result = |result: &&str| tried.routes.iter().any(|route| route.result == *result);
     let result = match &tried.destination {
         Some(destination) if destination.error.is_some() => "failed",
+        _ if tried.parked => "parked",
         _ => ["failed", "matched", "filtered", "skipped"]
             .into_iter()
             .find(has_result)
             .unwrap_or("unknown"),
     };
+    // Another route may take an event that the tried one does not select.
+    let label = if result == "skipped" && !tried.skipped {
+        "not selected"
+    } else {
+        result
+    };
     html! {
         section.card.preview {
             p {
-                (badge(result)) " "
+                (badge(label)) " "
                 a href=(visit.link(&format!("/deliveries/{}", encode_path_segment(&event.delivery)))) target="_blank" { bdi { (event.kind) } } " "
                 span.mono { bdi { (event.provider_id) } } " "
                 span.muted { (time(event.received_at)) " UTC" }
             }
             @if let Some(error) = &tried.error { p.muted { "There is no result: " bdi { (error) } } }
-            @for route in tried.routes.iter().filter(|route| route.result == result) {
+            @if tried.parked { p { "No route would match, so the event would park its key." } }
+            @if tried.skipped { p { "No route would match, so the event would be recorded as filtered." } }
+            @for route in tried.routes.iter().filter(|route| route.result == result || tried.parked) {
                 p.muted { "Route " bdi { (route.name) } ": " bdi { (route.reason) } }
             }
             @if let Some(destination) = &tried.destination {
@@ -109,19 +118,16 @@ pub(super) fn render_trial(visit: &Visit, trial: &Trial) -> Markup {
 pub(crate) async fn show(visit: Arc<Visit>) -> Result<Reply> {
     let path = format!("/deliveries/{}", encode_path_segment(&visit.object));
     let preview: EventPreview = visit.get(&format!("{path}/preview")).await?;
-    let no_route_hint = if visit.is_operator() {
-        "a provider's event is then parked"
-    } else {
-        "a provider's event is then parked, unless one of the operator's routes matches"
-    };
     let body = html! {
         div.introduction { p { "How the current settings would deliver this event. Nothing is sent, and secrets are shown as ***." } }
         @if let Some(error) = &preview.error {
             (notice("warn", "there is no preview", Some(error.as_str())))
         } @else if preview.skipped {
             (notice("warn", "no route matches this type", Some("the event is skipped, and blocks nothing")))
+        } @else if preview.parked {
+            (notice("warn", "no route matches", Some("the event parks its key")))
         } @else if preview.routes.iter().all(|route| route.result == "skipped") {
-            (notice("warn", "no route matches", Some(no_route_hint)))
+            (notice("warn", "none of these routes matches", None))
         }
         @if !preview.routes.is_empty() {
             div.card.flush { (table(&["Route", "Result", "Destinations", "Reason"], html! { @for route in &preview.routes { (render_row(route)) } })) }

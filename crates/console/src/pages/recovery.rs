@@ -7,10 +7,10 @@ use maud::{Markup, html};
 use serde_json::json;
 
 use crate::client::{Problem, Result};
-use crate::view::components::notice;
-use crate::view::format::{count, time, time_ago};
+use crate::view::components::{action_button, notice};
+use crate::view::format::{count, rfc3339, time, time_ago};
 use crate::view::layout::Reply;
-use crate::visit::{Visit, encode_path_segment};
+use crate::visit::{Visit, encode_path_segment, with_query};
 
 /// The periods that the form offers, in hours.
 const PERIOD_CHOICES: [(u64, &str); 5] = [
@@ -50,7 +50,7 @@ fn render_run_details(visit: &Visit, title: &str, run: &RecoveryRun) -> Markup {
         div.whole {
             dt { (title) }
             dd {
-                @if run.finished_at.is_some() { "Finished " (time_ago(run.finished_at, visit.now)) ". " } @else { "In progress. " }
+                @if run.finished_at.is_some() { @if run.error.is_some() { "Failed " } @else { "Finished " } (time_ago(run.finished_at, visit.now)) ". " } @else { "In progress. " }
                 (count(counts.undelivered, "event")) " not delivered since " (time(run.since)) " UTC: "
                 (counts.recovered) @if run.dry_run { " can be recovered, " } @else { " recovered, " }
                 (counts.known) " already here, " (counts.abandoned) " not recoverable."
@@ -62,8 +62,19 @@ fn render_run_details(visit: &Visit, title: &str, run: &RecoveryRun) -> Markup {
     }
 }
 
+/// Offers to recover the events that a finished run has counted, from the same start.
+fn render_counted_recovery(visit: &Visit, run: &RecoveryRun) -> Markup {
+    let url = visit.link(&format!("{}/recovery", source_path(visit)));
+    let label = format!("Recover {}", count(run.counts.recovered, "counted event"));
+    html! {
+        @if run.dry_run && run.finished_at.is_some() && run.counts.recovered > 0 {
+            div.whole { dt { "Next step" } dd { (action_button(&url, "recover", &label, "primary", &[("since", &rfc3339(run.since))])) } }
+        }
+    }
+}
+
 /// Returns the state of the source's recovery, which changes while the page is open.
-pub(super) async fn render_status(visit: &Visit) -> Markup {
+pub(super) async fn render_status(visit: &Visit, can_start: bool) -> Markup {
     let status: Result<RecoveryStatus> =
         visit.get(&format!("{}/recovery", source_path(visit))).await;
     html! {
@@ -72,6 +83,7 @@ pub(super) async fn render_status(visit: &Visit) -> Markup {
             Ok(status) => dl.card.facts {
                 @if let Some(run) = &status.scheduled { (render_run_details(visit, "Latest scheduled run", run)) }
                 @if let Some(run) = &status.requested { (render_run_details(visit, "Latest requested run", run)) }
+                @if let Some(run) = status.requested.as_ref().filter(|_| can_start) { (render_counted_recovery(visit, run)) }
                 @if let Some(comparison) = &status.comparison { (render_comparison(comparison)) }
                 div.whole { dt { "Turned on" } dd { (time_ago(status.enabled_at, visit.now)) } }
             },
@@ -80,11 +92,12 @@ pub(super) async fn render_status(visit: &Visit) -> Markup {
 }
 
 pub(super) fn form(visit: &Visit) -> Markup {
+    let chosen_hours = visit.fields.get("hours").unwrap_or("24");
     html! {
         form.card.stack method="post" action=(visit.link(&format!("{}/recovery", source_path(visit)))) {
             label {
                 span { "Ask the provider for the events that were missed in" }
-                select name="hours" { @for (hours, name) in PERIOD_CHOICES { option value=(hours) selected[hours == 24] { (name) } } }
+                select name="hours" { @for (hours, name) in PERIOD_CHOICES { option value=(hours) selected[hours.to_string() == chosen_hours] { (name) } } }
             }
             div.actions {
                 button.button name="action" value="count" { "Count them" }
@@ -99,13 +112,25 @@ pub(crate) async fn start(visit: Arc<Visit>) -> Result<Reply> {
         .fields
         .get("hours")
         .and_then(|hours| hours.parse::<u32>().ok());
-    let hours = hours.ok_or_else(|| Problem::invalid("hours", "choose a period"))?;
+    let start_of_period = |hours| {
+        rfc3339(Timestamp(
+            visit.now.saturating_sub(u64::from(hours) * 3_600_000),
+        ))
+    };
+    let since = visit
+        .fields
+        .get("since")
+        .map(str::to_owned)
+        .or(hours.map(start_of_period));
     let request = json!({
-        "since": Timestamp(visit.now.saturating_sub(u64::from(hours) * 3_600_000)),
+        "since": since.ok_or_else(|| Problem::invalid("hours", "choose a period"))?,
         "count_only": visit.fields.get("action") != Some("recover"),
     });
     let _: RecoveryStatus = visit
         .post(&format!("{}/recovery", source_path(&visit)), &request)
         .await?;
-    Ok(Reply::Redirect(visit.link(&source_path(&visit))))
+    Ok(Reply::Redirect(with_query(
+        &visit.link(&source_path(&visit)),
+        &visit.fields.select(&["hours"]),
+    )))
 }

@@ -7,9 +7,9 @@ use hookgate_control::{Replay, ReplayPreview, Timestamp};
 use maud::{Markup, html};
 use serde_json::json;
 
-use super::{event, events, page_target};
+use super::{event, events, page_target, routing};
 use crate::client::Result;
-use crate::model::{List, TenantObject};
+use crate::model::List;
 use crate::view::components::{
     action_button, badge, confirmation, empty_state, field, notice, pager, render_gaps, table,
 };
@@ -17,6 +17,9 @@ use crate::view::form::render_finding;
 use crate::view::format::{count, number, rfc3339, time};
 use crate::view::layout::{Page, Reply};
 use crate::visit::{Visit, encode_path_segment, with_query};
+
+/// The maximum number of stopped keys that the page of a job lists.
+const MAX_FAILURES: usize = 100;
 
 fn render_filter<'a>(filter: impl IntoIterator<Item = (&'a str, &'a str)>) -> Markup {
     html! { @for (name, value) in filter { div { dt { "Filter: " (name) } dd.mono { bdi { (value) } } } } }
@@ -42,7 +45,7 @@ pub(crate) async fn list(visit: Arc<Visit>) -> Result<Reply> {
         }
     };
     let body = html! {
-        div.card.flush {
+        div.card.flush data-refresh=(if jobs.items.iter().all(|job| job.finished_at.is_some()) { 10 } else { 2 }) {
             @if jobs.items.is_empty() {
                 (empty_state("No replays yet", html! { "To send past events again, " a href=(visit.link("/events")) { "search for them" } " and choose Replay." }))
             } @else {
@@ -111,18 +114,10 @@ pub(crate) async fn preview(visit: Arc<Visit>) -> Result<Reply> {
         .entry("until")
         .or_insert_with(|| rfc3339(Timestamp(visit.now)));
     let destinations = match visit.tenant {
-        Some(_) => {
-            visit
-                .get::<List<TenantObject>>("/destinations")
-                .await?
-                .items
-        }
-        None => Vec::new(),
+        Some(_) => routing::destination_names(&visit).await?,
+        None => routing::global_destination_names(&visit).await,
     };
-    let names: Vec<_> = destinations
-        .iter()
-        .map(|destination| destination.name.as_str())
-        .collect();
+    let names: Vec<_> = destinations.iter().map(String::as_str).collect();
     // A tenant token must name a destination.
     let to =
         (names.first()).filter(|_| !visit.is_operator() && !filter.contains_key("destination"));
@@ -146,6 +141,8 @@ pub(crate) async fn preview(visit: Arc<Visit>) -> Result<Reply> {
         (render_gaps(&preview.gaps))
         @if !preview.is_complete { (notice("warn", "there are more events than could be counted", Some("the job sends all of them"))) }
         @if preview.without_body > 0 { (notice("warn", &format!("{} cannot be sent", count(preview.without_body, "event")), Some("the history has no payload for them"))) }
+        @if let Some(events @ 1..) = preview.still_live { (notice("warn", &format!("the selection has {} that the queue still has", count(events, "event")), Some("such an event may arrive twice"))) }
+        @if let Some(events @ 1..) = preview.dropped { (notice("warn", &format!("the selection has {} that had been skipped or dropped", count(events, "event")), Some("the replay sends such an event too"))) }
         dl.card.facts {
             div { dt { "Selected" } dd { a href=(with_query(&visit.link("/events"), &pairs)) { (count(preview.events, "event")) } } }
             (render_filter(pairs.iter().copied()))
@@ -183,10 +180,13 @@ fn render_failures(visit: &Visit, job: &Replay) -> Markup {
 
 pub(crate) async fn show(visit: Arc<Visit>) -> Result<Reply> {
     let path = format!("/replays/{}", encode_path_segment(&visit.object));
-    let job: Replay = visit.get(&path).await?;
+    let job: Replay = visit
+        .get(&format!("{path}?failures={MAX_FAILURES}"))
+        .await?;
     let is_running = matches!(job.state.as_str(), "waiting" | "selecting" | "running");
     let body = html! {
-        div data-refresh=[is_running.then_some(1)] data-progress {
+        // A cancelled job ends only after its attempts in progress.
+        div data-refresh=[job.finished_at.is_none().then_some(1)] data-progress {
             @for warning in &job.warnings { (render_finding("warn", warning)) }
             @if is_running && !job.waiting_for.is_empty() {
                 (notice("warn", &format!("the job waits for {}", job.waiting_for.join(", ")), Some("it continues when the destination is resumed or recovers")))
@@ -197,6 +197,7 @@ pub(crate) async fn show(visit: Arc<Visit>) -> Result<Reply> {
                 @for (outcome, events) in job.counts.iter().filter(|(_, events)| **events > 0) { div { dt.capital { (outcome) } dd { (number(*events)) } } }
             }
             (render_failures(&visit, &job))
+            @if job.failures.as_ref().is_some_and(|failures| failures.len() == MAX_FAILURES) { p.muted { "Only the first " (MAX_FAILURES) " stopped keys are listed." } }
             dl.card.facts {
                 div { dt { "To" } dd { bdi { (job.to.as_deref().unwrap_or("The current routes")) } } }
                 div { dt { "Idempotency keys" } dd { @if job.new_key { "New" } @else { "Original" } } }

@@ -18,7 +18,7 @@ use crate::view::components::{empty_state, table};
 use crate::view::form::render_finding;
 use crate::view::format::api_name;
 use crate::view::layout::{Page, Reply};
-use crate::visit::{Visit, encode_path_segment};
+use crate::visit::{Visit, encode_path_segment, with_query};
 
 /// The settings that are either a string or a list.
 const PATTERN_SETTINGS: [&str; 2] = ["source", "type"];
@@ -82,29 +82,33 @@ pub(crate) async fn list(visit: Arc<Visit>) -> Result<Reply> {
 pub(crate) struct RouteForm;
 
 /// Returns the tenant's destinations, and for an admin also the global ones.
-async fn destination_names(visit: &Visit) -> Result<Vec<String>> {
+pub(super) async fn destination_names(visit: &Visit) -> Result<Vec<String>> {
     let tenant_destinations: List<TenantObject> = visit.get("/destinations").await?;
     let mut names: Vec<_> = tenant_destinations
         .items
         .into_iter()
         .map(|destination| destination.name)
         .collect();
-    if visit.is_admin()
-        && let Ok(all) = visit.client.get::<List<Backlog>>("/backlogs").await
-    {
-        names.extend(
-            all.items
-                .into_iter()
-                .filter(|backlog| backlog.tenant.is_none())
-                .map(|backlog| backlog.name),
-        );
-    }
+    names.extend(global_destination_names(visit).await);
     Ok(names)
+}
+
+/// Returns the global destinations to which the visitor may send events.
+pub(super) async fn global_destination_names(visit: &Visit) -> Vec<String> {
+    if !visit.is_admin() {
+        return Vec::new();
+    }
+    let all = visit.client.get::<List<Backlog>>("/backlogs").await;
+    let global = all
+        .into_iter()
+        .flat_map(|all| all.items)
+        .filter(|backlog| backlog.tenant.is_none());
+    global.map(|backlog| backlog.name).collect()
 }
 
 impl ObjectForm for RouteForm {
     const NOUN: &str = "route";
-    const ON_DELETION: &str = "Events that no other route matches will be parked or skipped. The backlog of a destination that is left without a route will be parked.";
+    const ON_DELETION: &str = "Delete this route?";
     const HAS_PAGE: bool = false;
     const HAS_TRIAL: bool = true;
 
@@ -161,6 +165,11 @@ impl ObjectForm for RouteForm {
         ])];
         add_other_settings::<RouteSettings>(&mut draft.sections, &[], visit.is_admin());
         Ok(())
+    }
+
+    fn trial_query(visit: &Visit) -> String {
+        let unmatched = visit.fields.get("unmatched").unwrap_or(DEFAULT_UNMATCHED);
+        with_query("", &[("unmatched", unmatched)])
     }
 
     /// The setting precedes the route, so that no event is parked in between.

@@ -4,37 +4,44 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use axum::Extension;
+use axum::body::Body;
 use axum::extract::{Path, Request, State};
+use axum::http::request::Parts;
 use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::{IntoResponse as _, Redirect, Response};
 use hookgate_control::{Api, Session};
 use maud::html;
 
 use crate::client::{Problem, Result};
-use crate::fields::Fields;
+use crate::fields::{Fields, KEPT_FORM_FIELD};
 use crate::session;
 use crate::view::layout::{self, Page};
-use crate::visit::link;
+use crate::visit::{is_console_path, link, with_query};
 
 /// Returns the page to show after signing in, which must be one of the console's.
 fn next_page(fields: &Result<Fields>) -> &str {
     let next = fields.as_ref().ok().and_then(|fields| fields.get("next"));
-    let is_console_url = |url: &&str| {
-        url.starts_with("/console")
-            && !url.contains("/.")
-            && url.bytes().all(|byte| byte.is_ascii_graphic())
-    };
-    next.filter(is_console_url).unwrap_or("/console")
+    next.filter(|url| is_console_path(url))
+        .unwrap_or("/console")
 }
 
-fn sign_in_form(api: &Api, next: &str, result: &Result<()>) -> Response {
+/// `kept_form` is submitted to `next` after signing in.
+fn sign_in_form(api: &Api, next: &str, kept_form: Option<&str>, result: &Result<()>) -> Response {
     let brand = api.brand();
     let body = html! {
         @if let Err(problem) = result { (problem) }
         form.stack method="post" action="/console/sign-in" {
             input type="hidden" name="next" value=(next);
+            @if let Some(form) = kept_form { input type="hidden" name=(KEPT_FORM_FIELD) value=(form); }
             label { span { "Token" } input #token type="password" name="token" required autofocus autocomplete="current-password"; }
             button.button.primary { "Sign in" }
+        }
+        @if let Some(form) = kept_form {
+            form.stack method="post" action=(next) {
+                input type="hidden" name=(KEPT_FORM_FIELD) value=(form);
+                p.muted { "Without a token, open the portal again in another tab first." }
+                button.button { "Submit the form again" }
+            }
         }
         @if brand.name.is_none() { p.muted { "Use a token of the management API. " code { "hookgate init" } " writes the first one to " code { "admin.key" } "." } }
         p.muted { "If a link from another site has brought you here before, open the portal there again." }
@@ -44,13 +51,46 @@ fn sign_in_form(api: &Api, next: &str, result: &Result<()>) -> Response {
 
 pub(crate) async fn show(State(api): State<Arc<Api>>, request: Request) -> Response {
     let (parts, body) = request.into_parts();
-    sign_in_form(&api, next_page(&Fields::read(&parts, body).await), &Ok(()))
+    sign_in_form(
+        &api,
+        next_page(&Fields::read(&parts, body).await),
+        None,
+        &Ok(()),
+    )
 }
 
-fn redirect_with_session(session: &Session, headers: &HeaderMap, page: &str) -> Response {
+/// Responds to a request for `target` that has no session. The sign-in page keeps a submitted form, unless that has a file.
+pub(crate) async fn require(api: &Api, target: &str, request: &Parts, body: Body) -> Response {
+    let media_type = request.headers.get(header::CONTENT_TYPE);
+    let is_form = !request.method.is_safe()
+        && media_type.is_some_and(|value| value == "application/x-www-form-urlencoded");
+    let form = if is_form {
+        Fields::read(request, body).await.ok()
+    } else {
+        None
+    };
+    let removal = session::session_cookie_value(&request.headers)
+        .map(|_| [(header::SET_COOKIE, session::expired_cookie())]);
+    let response = if let Some(form) = form {
+        let problem = Problem::new(StatusCode::FORBIDDEN, "your session has ended")
+            .with_hint("sign in to submit the form as you have filled it in");
+        sign_in_form(
+            api,
+            target,
+            Some(&form.or_kept_form().encode()),
+            &Err(problem),
+        )
+    } else {
+        let next = Vec::from_iter(request.method.is_safe().then_some(("next", target)));
+        Redirect::to(&with_query("/console/sign-in", &next)).into_response()
+    };
+    (removal, response).into_response()
+}
+
+fn redirect_with_session(session: &Session, headers: &HeaderMap, redirect: Redirect) -> Response {
     (
         [(header::SET_COOKIE, session::cookie(session, headers))],
-        Redirect::to(page),
+        redirect,
     )
         .into_response()
 }
@@ -76,9 +116,20 @@ pub(crate) async fn submit(
             result => Ok(result?),
         }
     };
+    let next = next_page(&fields);
+    let kept_form = fields
+        .as_ref()
+        .ok()
+        .and_then(|fields| fields.get(KEPT_FORM_FIELD));
+    // After a temporary redirect, the browser sends the same fields again.
+    let redirect = if kept_form.is_some() {
+        Redirect::temporary(next)
+    } else {
+        Redirect::to(next)
+    };
     match session.await {
-        Ok(session) => redirect_with_session(&session, &parts.headers, next_page(&fields)),
-        Err(problem) => sign_in_form(&api, next_page(&fields), &Err(problem)),
+        Ok(session) => redirect_with_session(&session, &parts.headers, redirect),
+        Err(problem) => sign_in_form(&api, next, kept_form, &Err(problem)),
     }
 }
 
@@ -86,7 +137,8 @@ pub(crate) async fn submit(
 fn link_form(api: &Api, tenant: &str, code: Option<&str>, result: &Result<()>) -> Response {
     let body = html! {
         @if let Err(problem) = result { (problem) }
-        @if result.is_ok() || code.is_some() {
+        // The script shows the form again if another link is pasted into the address bar.
+        div #link hidden[result.is_err() && code.is_none()] {
             form.stack method="post" action=(link(Some(tenant), "/portal")) {
                 p { "See and manage the webhooks of " strong { bdi { (tenant) } } "." }
                 noscript { "This link needs JavaScript." }
@@ -122,7 +174,11 @@ pub(crate) async fn open_link(
         .await
         .map_err(Problem::from)
     {
-        Ok(session) => redirect_with_session(&session, &parts.headers, &link(Some(&tenant), "")),
+        Ok(session) => redirect_with_session(
+            &session,
+            &parts.headers,
+            Redirect::to(&link(Some(&tenant), "")),
+        ),
         Err(problem) if problem.status() == StatusCode::UNAUTHORIZED => link_form(
             &api,
             &tenant,

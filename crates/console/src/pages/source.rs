@@ -14,6 +14,7 @@ use super::silence;
 use super::source_form::{provider, provider_notes};
 use super::{events, recovery, rejections};
 use crate::client::{Problem, Result};
+use crate::message::Message;
 use crate::model::{List, TenantObject};
 use crate::view::components::{action_button, confirmation, empty_state};
 use crate::view::format::time;
@@ -58,6 +59,7 @@ async fn render_recent_deliveries(visit: &Visit) -> Result<Markup> {
 pub(crate) async fn show(visit: Arc<Visit>) -> Result<Reply> {
     let path = format!("/sources/{}", encode_path_segment(&visit.object));
     let source: TenantObject<SourceSettings> = visit.get(&path).await?;
+    let can_edit = visit.can_act() && source.managed_by == ManagedBy::Api;
     let plugin = source.settings.plugin.unwrap_or_default();
     let secrets = source.settings.secrets.unwrap_or_default();
     let provider = provider(&visit, &plugin).await;
@@ -65,13 +67,12 @@ pub(crate) async fn show(visit: Arc<Visit>) -> Result<Reply> {
     let silence_notice = silence::silence_warning(&visit).await;
     let suggestion = silence::suggestion(&visit).await;
     let recovery = match source.settings.recover {
-        Some(_) => Some(recovery::render_status(&visit).await),
+        Some(_) => Some(recovery::render_status(&visit, visit.is_admin() || can_edit).await),
         None => None,
     };
     let url = visit.link(&path);
-    let can_edit = visit.can_act() && source.managed_by == ManagedBy::Api;
     let body = html! {
-        (silence_notice)
+        div #silence data-live { (silence_notice) }
         div.columns {
             section.card {
                 h2 { "URL for the provider" }
@@ -100,7 +101,7 @@ pub(crate) async fn show(visit: Arc<Visit>) -> Result<Reply> {
         }
         @if recovery.is_some() { h2 { "Recovery of missed events" } }
         @if recovery.is_some() && (visit.is_admin() || can_edit) { (recovery::form(&visit)) }
-        div data-refresh=[deliveries.is_ok().then_some(2)] { @if let Some(recovery) = &recovery { (recovery) } @match &deliveries { Ok(markup) => (markup), Err(problem) => (problem) } }
+        div data-refresh=(if deliveries.is_ok() { 2 } else { 10 }) { @if let Some(recovery) = &recovery { (recovery) } @match &deliveries { Ok(markup) => (markup), Err(problem) => (problem) } }
     };
     let actions = html! {
         a.button href=(with_query(&visit.link("/events"), &[("source", &source.name)])) { "Events" }
@@ -131,7 +132,10 @@ pub(crate) async fn send_test_event(visit: Arc<Visit>) -> Result<Reply> {
             test_delivery.status
         );
         return Err(Problem::new(StatusCode::CONFLICT, &message)
-            .with_hint("the source's page lists the rejection with its cause"));
+            .with_hint("this page lists the rejection with its cause"));
     }
-    Ok(Reply::Redirect(visit.link(&path)))
+    Ok(Reply::Result(
+        visit.link(&path),
+        Message::done("the test event has been accepted"),
+    ))
 }

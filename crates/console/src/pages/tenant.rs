@@ -3,16 +3,19 @@
 use std::sync::Arc;
 
 use axum::http::{Method, StatusCode};
-use hookgate_control::{ManagedBy, Tenant};
+use hookgate_control::{ManagedBy, Tenant, TenantState};
 use maud::{Markup, html};
 use serde::de::IgnoredAny;
 use serde_json::json;
 
+use super::plan::{self, Plan};
 use super::{editor, tenant_queue};
 use crate::client::{ApiCall, Problem, Result};
 use crate::form::{Input, InputKind, Section};
-use crate::view::components::{action_button, badge, confirmation, notice};
+use crate::message::Message;
+use crate::view::components::{action_button, badge, notice};
 use crate::view::form::Form;
+use crate::view::format::time;
 use crate::view::layout::{Page, Reply};
 use crate::visit::{Visit, link};
 
@@ -93,13 +96,65 @@ async fn rename(visit: &Visit) -> Result<Reply> {
     let call = ApiCall::new(Method::PUT, "").with_json(&json!({ "display_name": display_name }));
     let etag = visit.fields.get("etag").unwrap_or("*");
     match editor::change::<IgnoredAny>(visit, call, "tenant", etag).await {
-        Ok(_) => Ok(Reply::Redirect(visit.link("/settings"))),
+        Ok(_) => editor::redirect_after_save(visit.link("/settings"), &[]),
         Err(problem) => settings_page(visit, Some(&problem)).await,
     }
 }
 
 pub(crate) async fn show(visit: Arc<Visit>) -> Result<Reply> {
     settings_page(&visit, None).await
+}
+
+/// Stands for every page of a deleted tenant.
+pub(crate) fn deleted_page(visit: &Visit, tenant: &Tenant) -> Page {
+    let is_deleting = tenant.state == TenantState::Deleting;
+    let body = html! {
+        section.card data-refresh=[is_deleting.then_some(2)] data-progress {
+            p { (badge(tenant.state.name())) " The tenant has been deleted." @if is_deleting { " Its events are being removed." } }
+            @if let Some(end) = tenant.reserved_until { p { "Its name is free again at " (time(end)) " UTC." } }
+            p { a href=(visit.link("/audit")) { "Its audit log" } " is kept." }
+        }
+    };
+    Page::new("Deleted tenant", body)
+}
+
+async fn plan_of(visit: &Visit, call: ApiCall) -> Result<Plan> {
+    let (tenant, id) = plan::dry_run::<Tenant>(visit, call).await?;
+    Ok(Plan {
+        id,
+        warnings: tenant.warnings,
+    })
+}
+
+async fn disabling_question(visit: &Visit) -> Markup {
+    let call = ApiCall::new(Method::PUT, "").with_json(&json!({ "state": "disabled" }));
+    let text = "Providers will get 404, after which many of them do not retry.";
+    plan::question("Disable", text, &plan_of(visit, call).await, |id| {
+        action_button(
+            &visit.link("/settings"),
+            "disabled",
+            "Disable the tenant",
+            "danger",
+            &[(plan::FIELD, id)],
+        )
+    })
+}
+
+async fn deletion_question(visit: &Visit, name: &str) -> Markup {
+    let text = "This removes the tenant's settings, secrets and history, and discards the events that have not been delivered.";
+    let plan = plan_of(visit, ApiCall::new(Method::DELETE, "")).await;
+    plan::question("Delete", text, &plan, |id| {
+        html! {
+            form.stack method="post" action=(visit.link("/settings")) {
+                input type="hidden" name=(plan::FIELD) value=(id);
+                label {
+                    span { "Enter the tenant's name, " code { (name) } }
+                    input type="text" name="name" required autocomplete="off" autocapitalize="none" spellcheck="false";
+                }
+                button.button.danger name="action" value="delete" { "Delete the tenant" }
+            }
+        }
+    })
 }
 
 async fn settings_page(visit: &Visit, problem: Option<&Problem>) -> Result<Reply> {
@@ -112,10 +167,9 @@ async fn settings_page(visit: &Visit, problem: Option<&Problem>) -> Result<Reply
     let state_description = match state {
         "active" => "Events are accepted and delivered.",
         "paused" => "Events are accepted, and wait until the tenant is resumed.",
-        "disabled" => {
+        _ => {
             "Deliveries get 404, accepted events wait, and the tenant cannot use the portal or the API."
         }
-        _ => "The tenant has been deleted. Its name stays reserved for some time.",
     };
     let is_editable = tenant.managed_by == ManagedBy::Api && !tenant.state.is_deleted();
     // A tenant whose settings cannot be decrypted must still be deletable here.
@@ -128,19 +182,11 @@ async fn settings_page(visit: &Visit, problem: Option<&Problem>) -> Result<Reply
         (queue)
         @if is_editable { (name_form(visit, &tenant, &etag, problem)) }
     };
-    let delete_form = html! {
-        form.stack method="post" action=(url) {
-            label { span { "Enter the tenant's name" } input type="text" name="name" required autocomplete="off" autocapitalize="none" spellcheck="false"; }
-            button.button.danger name="action" value="delete" { "Delete the tenant" }
-        }
-    };
     let actions = html! {
         @if is_editable {
             @if state == "active" { (action_button(&url, "paused", "Pause", "", &etag_field)) } @else { (action_button(&url, "active", "Resume", "primary", &etag_field)) }
-            @if state != "disabled" {
-                (confirmation("Disable", "Providers will get 404, after which many of them do not retry.", action_button(&url, "disabled", "Disable the tenant", "danger", &[])))
-            }
-            (confirmation("Delete", "This removes the tenant's settings, secrets and history, and discards the events that have not been delivered.", delete_form))
+            @if state != "disabled" { (disabling_question(visit).await) }
+            (deletion_question(visit, &tenant.name).await)
         }
     };
     Page::new("Settings", body)
@@ -153,8 +199,8 @@ pub(crate) async fn change(visit: Arc<Visit>) -> Result<Reply> {
     let call = match visit.fields.get("action") {
         Some("rename") => return rename(&visit).await,
         Some("queue") => return tenant_queue::change(&visit).await,
-        Some("delete") if visit.fields.get("name") == visit.tenant.as_deref() => {
-            ApiCall::new(Method::DELETE, "")
+        Some("delete") if visit.fields.get("name").map(str::to_lowercase) == visit.tenant => {
+            plan::confirmed(&visit, Method::DELETE, "")
         }
         Some("delete") => {
             return Err(Problem::invalid(
@@ -163,15 +209,20 @@ pub(crate) async fn change(visit: Arc<Visit>) -> Result<Reply> {
             ));
         }
         Some(state @ ("active" | "paused" | "disabled")) => {
-            ApiCall::new(Method::PUT, "").with_json(&json!({ "state": state }))
+            plan::confirmed(&visit, Method::PUT, "").with_json(&json!({ "state": state }))
         }
         _ => return Err(Problem::not_found("action")),
     };
     let etag = visit.fields.get("etag").unwrap_or("*");
     let tenant: Tenant = editor::change(&visit, call, "tenant", etag).await?;
-    editor::redirect_with_warnings(
+    let state = if tenant.state.is_deleted() {
+        "deleted"
+    } else {
+        tenant.state.name()
+    };
+    let message = Message::done(&format!("the tenant is now {state}"));
+    Ok(Reply::Result(
         visit.link("/settings"),
-        "Deleted, with warnings",
-        &tenant.warnings,
-    )
+        message.with_warnings(&tenant.warnings),
+    ))
 }

@@ -12,12 +12,11 @@ use serde_json::json;
 use super::{page_target, setup};
 use crate::client::{ApiCall, Problem, Result};
 use crate::form::{self, Input, InputKind, Section};
+use crate::message::Message;
 use crate::model::List;
-use crate::view::components::{
-    action_button, badge, confirmation, empty_state, one_time_secret, pager, table,
-};
-use crate::view::form::{Form, render_finding};
-use crate::view::format::time;
+use crate::view::components::{action_button, badge, confirmation, empty_state, pager, table};
+use crate::view::form::Form;
+use crate::view::format::{time, time_part};
 use crate::view::layout::{Page, Reply};
 use crate::view::wording::with_labels;
 use crate::visit::{Visit, encode_path_segment, link};
@@ -102,7 +101,10 @@ pub(crate) async fn revoke(visit: Arc<Visit>) -> Result<Reply> {
         &format!("/tokens/{}", encode_path_segment(id)),
     );
     visit.client.send::<IgnoredAny>(call).await?;
-    Ok(Reply::Redirect(visit.link("/tokens")))
+    Ok(Reply::Result(
+        visit.link("/tokens"),
+        Message::done("the token has been revoked"),
+    ))
 }
 
 /// On a tenant's page, the role and the tenant are given.
@@ -151,20 +153,25 @@ pub(crate) async fn show_new(visit: Arc<Visit>) -> Result<Reply> {
 pub(crate) async fn create(visit: Arc<Visit>) -> Result<Reply> {
     let sections = form_sections(&visit);
     let fixed_settings = json!({ "role": "tenant", "tenant": visit.tenant });
-    let settings = form::apply(&sections, &fixed_settings, &visit.fields)?;
+    let mut settings = form::apply(&sections, &fixed_settings, &visit.fields)?;
+    if let Some(tenant) = settings["tenant"].as_str() {
+        settings["tenant"] = tenant.to_lowercase().into();
+    }
     let call = ApiCall::new(Method::POST, "/tokens").with_json(&settings);
     let new = match visit.client.send::<NewToken>(call).await {
         Ok((new, _)) => new,
         Err(problem) => return new_page(&visit, Some(&problem)),
     };
-    let notes = html! {
-        "It has the role " (new.token.role.name()) ", and "
-        @if let Some(end) = new.token.expires_at { "expires at " (time(end)) " UTC." } @else { "does not expire." }
-    };
-    let body = html! {
-        @for warning in &with_labels(&sections, &new.warnings) { (render_finding("warn", warning)) }
-        (one_time_secret(&new.token.name, &new.secret, notes))
-        a.button.primary href=(visit.link("/tokens")) { "Continue" }
-    };
-    Page::new("New token", body).into()
+    let expiry = new
+        .token
+        .expires_at
+        .map_or("does not expire".into(), |end| {
+            format!("expires at {} UTC", time_part(end, 0..19))
+        });
+    let description = format!("It has the role {}, and {expiry}.", new.token.role.name());
+    let message = Message::secret(&new.token.name, new.secret, description);
+    Ok(Reply::Result(
+        visit.link("/tokens"),
+        message.with_warnings(&with_labels(&sections, &new.warnings)),
+    ))
 }

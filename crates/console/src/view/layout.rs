@@ -1,11 +1,13 @@
 //! Puts a page into the frame that all pages share, and converts it to a response.
 
-use axum::http::{StatusCode, header};
+use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::{IntoResponse as _, Redirect, Response};
-use hookgate_control::Brand;
+use hookgate_control::{Brand, Timestamp};
 use maud::{DOCTYPE, Markup, Render, html};
 
 use crate::client::{Problem, Result};
+use crate::message::Message;
+use crate::view::format::time;
 use crate::visit::{Visit, link};
 
 /// The pages on which the sidebar has a section.
@@ -50,6 +52,8 @@ pub(crate) struct Frame<'a> {
     /// The display name of the tenant in the URL.
     pub display_name: Option<&'a str>,
     pub brand: &'a Brand,
+    /// The result of the form that has led here.
+    pub message: Option<&'a Message>,
 }
 
 pub(crate) struct Page {
@@ -64,6 +68,8 @@ pub(crate) struct Page {
 pub(crate) enum Reply {
     Page(Page),
     Redirect(String),
+    /// Leads to a page, which shows the result of a form.
+    Result(String, Message),
     /// A file's name and its content.
     Download(String, Vec<u8>),
 }
@@ -96,7 +102,13 @@ impl Page {
     }
 
     fn from_problem(problem: &Problem) -> Self {
-        let title = problem.status().canonical_reason().unwrap_or("Error");
+        let title = match problem.status() {
+            StatusCode::NOT_FOUND => "Not found",
+            StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN => "Not allowed",
+            StatusCode::TOO_MANY_REQUESTS => "Too many requests",
+            status if status.is_server_error() => "Not available now",
+            _ => "This is not possible",
+        };
         let body = html! { (problem) p { a href="/console" { "Go to the overview" } } };
         Self {
             status: problem.status(),
@@ -163,6 +175,13 @@ pub(crate) fn sessionless_problem_page(problem: &Problem, brand: &Brand) -> Resp
     sessionless_page(&Page::from_problem(problem), brand)
 }
 
+/// Like [`sessionless_problem_page`], for a browser that has a session which the problem keeps it from using.
+pub(crate) fn unusable_session_page(problem: &Problem, brand: &Brand) -> Response {
+    let page = Page::from_problem(problem);
+    let body = html! { (page.body) form method="post" action="/console/sign-out" { button.button { "Sign out" } } };
+    sessionless_page(&Page { body, ..page }, brand)
+}
+
 fn sidebar(visit: &Visit, frame: &Frame<'_>) -> Markup {
     // A tenant's token always gets its own links, also on the error page for another tenant's URL.
     let tenant = visit.actor().tenant.as_deref().or(visit.tenant.as_deref());
@@ -197,10 +216,24 @@ fn sidebar(visit: &Visit, frame: &Frame<'_>) -> Markup {
     }
 }
 
-pub(crate) fn respond(visit: &Visit, frame: &Frame<'_>, reply: Result<Reply>) -> Response {
+/// `headers` are those of the request.
+pub(crate) fn respond(
+    visit: &Visit,
+    headers: &HeaderMap,
+    frame: &Frame<'_>,
+    reply: Result<Reply>,
+) -> Response {
     let page = match reply {
         Ok(Reply::Page(page)) => page,
         Ok(Reply::Redirect(url)) => return Redirect::to(&url).into_response(),
+        Ok(Reply::Result(url, message)) => {
+            let cookie = message.into_cookie(&url, &visit.client, headers);
+            return (
+                cookie.map(|cookie| [(header::SET_COOKIE, cookie)]),
+                Redirect::to(&url),
+            )
+                .into_response();
+        }
         Ok(Reply::Download(name, content)) => {
             let disposition = format!("attachment; filename=\"{name}\"");
             let headers = [
@@ -218,7 +251,9 @@ pub(crate) fn respond(visit: &Visit, frame: &Frame<'_>, reply: Result<Reply>) ->
             main #content {
                 div.title { h1 { (page.title) } div.actions { (page.actions) } }
                 div #stale .notice.warn role="status" hidden { "This page cannot be updated now. It keeps trying." }
+                @if let Some(message) = frame.message { (message) }
                 (page.body)
+                p #shown-at .muted data-live { "As of " (time(Timestamp(visit.now))) " UTC" }
             }
         }
     };

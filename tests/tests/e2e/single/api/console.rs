@@ -62,6 +62,31 @@ async fn tokens_limits_and_links_are_managed() {
 }
 
 #[tokio::test]
+async fn actions_do_what_was_confirmed() {
+    run_in_browser("confirmations", &[]).await;
+}
+
+#[tokio::test]
+async fn reloading_repeats_nothing_and_input_is_kept() {
+    run_in_browser("navigation", &[]).await;
+}
+
+#[tokio::test]
+async fn events_are_found_as_people_see_them() {
+    run_in_browser("find", &[]).await;
+}
+
+#[tokio::test]
+async fn problems_are_listed() {
+    run_in_browser("problems", &[]).await;
+}
+
+#[tokio::test]
+async fn forms_have_no_dead_ends() {
+    run_in_browser("fields", &[]).await;
+}
+
+#[tokio::test]
 async fn pages_are_accessible() {
     run_in_browser("accessibility", &[]).await;
 }
