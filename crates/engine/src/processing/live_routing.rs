@@ -25,6 +25,7 @@ use super::queue_switches::QueueSwitches;
 use crate::pending_reload::PendingReload;
 use crate::routing::erased_accounts::ErasedAccounts;
 use crate::routing::moves::QueueMoves;
+use crate::routing::route::SYSTEM_NAME;
 use crate::routing::tenant::{TenantMode, held_backlog, is_held};
 use crate::routing::{ActiveDestination, Routing};
 
@@ -146,7 +147,16 @@ impl<D: Deliver> LiveRouting<D> {
             return Some(TenantMode::Discard);
         }
         let Some(epoch) = queue_epoch(&event.message) else {
-            return self.known_mode(tenant, version);
+            return match self.known_mode(tenant, version) {
+                // A pause stops the tenant's events, but not the operator's notifications about the tenant.
+                Some(TenantMode::Hold)
+                    if source == SYSTEM_NAME
+                        && backlog.is_some_and(|name| self.is_global(name)) =>
+                {
+                    Some(TenantMode::Deliver)
+                }
+                mode => mode,
+            };
         };
         // The version does not prove that this worker knows the move, because a spilled event keeps an earlier one.
         if self.moves.is_unknown(tenant, epoch) && !refresh(tenant.to_owned()).await {
@@ -157,6 +167,10 @@ impl<D: Deliver> LiveRouting<D> {
             Some(TenantMode::Deliver) if waits => Some(TenantMode::Hold),
             mode => mode,
         }
+    }
+
+    fn is_global(&self, destination: &str) -> bool {
+        (self.load().get(destination)).is_some_and(|to| !to.declaration.is_owned)
     }
 
     /// Returns whether an event arrived before its tenant was deleted, unless the file now has that name. A tenant that has been

@@ -2,6 +2,7 @@
 
 mod damage;
 mod idle;
+mod notifications;
 mod routes;
 mod shares;
 mod unmatched;
