@@ -18,6 +18,7 @@ mod plan;
 mod platform;
 mod plugins;
 mod portal;
+mod problems;
 mod queue;
 mod recovery;
 mod rejections;
@@ -97,6 +98,7 @@ fn routes() -> OpenApiRouter<Arc<ApiState>> {
         .merge(parked::routes())
         .merge(portal::routes())
         .merge(status::routes())
+        .merge(problems::routes())
         .merge(silence::routes())
         .merge(recovery::routes())
         .merge(usage::routes())

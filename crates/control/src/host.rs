@@ -4,6 +4,7 @@ pub(crate) mod delivery;
 pub(crate) mod ingest;
 pub(crate) mod plugins;
 pub(crate) mod preview;
+pub(crate) mod problems;
 pub(crate) mod recovery;
 pub(crate) mod usage;
 
@@ -19,6 +20,7 @@ use hookgate_sql::Location;
 use ingest::IngestHost;
 use ipnet::IpNet;
 use plugins::PluginHost;
+use problems::ProblemHost;
 use recovery::RecoveryHost;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -101,7 +103,7 @@ pub struct QueueChoices {
 
 /// The program that runs the tenants. Its methods may block.
 pub trait Host:
-    PluginHost + IngestHost + RecoveryHost + DeliveryHost + Send + Sync + 'static
+    PluginHost + IngestHost + RecoveryHost + DeliveryHost + ProblemHost + Send + Sync + 'static
 {
     /// Returns the current settings. A reload replaces the whole value.
     fn settings(&self) -> Arc<ControlSettings>;

@@ -41,7 +41,7 @@ mod tests;
 mod time;
 
 pub use access::{Actor, Role};
-pub use api::status::Backlog;
+pub use api::status::{Backlog, BacklogList};
 pub use api::trials::{Trial, TriedEvent};
 pub use api::{
     Api, ApiBody, EMPTY_PLAN, MAX_VALIDATED_CHANGES, PLAN_HEADER, SignIn, WARNINGS_HEADER, openapi,
@@ -62,11 +62,15 @@ pub use host::plugins::{PluginHost, StagedPlugin};
 pub use host::preview::{
     DestinationPreview, EventPreview, PreviewInput, RequestPreview, RoutePreview,
 };
+pub use host::problems::{
+    CurrentFailures, ListedProblem, OmittedProblems, ProblemHost, ProblemKind, ProblemList,
+    ProblemRequest, ProblemSubject,
+};
 pub use host::recovery::{
     RecoveryCounts, RecoveryHost, RecoveryHostError, RecoveryProblem, RecoveryRun, RecoveryStatus,
     WebhookComparison,
 };
-pub use host::usage::{HistoryUsage, LimitUsage, Usage};
+pub use host::usage::{HistoryUsage, LimitUsage, LimitWarning, Usage};
 pub use host::{
     ControlSettings, Host, Provider, ProviderOption, ProviderSecret, QueueChoices, SingleSignOn,
     TenantChange, Validation,

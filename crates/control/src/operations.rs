@@ -7,6 +7,7 @@ pub(crate) mod accounts;
 pub(crate) mod activity;
 pub(crate) mod call;
 pub(crate) mod events;
+mod failures;
 mod file_tenants;
 mod history_tenants;
 pub(crate) mod keys;

@@ -3,6 +3,7 @@
 //! The store is the source of truth. The index has this gateway's writes at once, and those of others after the next listing.
 //! It does no I/O.
 
+pub mod by_source;
 mod undecided;
 
 use std::collections::{BTreeMap, HashMap};

@@ -30,8 +30,10 @@ use http::HeaderName;
 pub(crate) use ownership::{BindingSnapshot, Ownership};
 pub use ownership::{BindingStatus, StoreContact};
 pub use quota::{RateLimit, TenantLimits, TenantQuota};
-pub use recovery::{ProviderWebhook, Recovery, RecoveryProblems, RecoverySettings};
-pub use rejections::RejectionRate;
+pub use recovery::{
+    ProviderWebhook, Recovery, RecoveryFinding, RecoveryProblems, RecoverySettings,
+};
+pub use rejections::{RejectionRate, RejectionStreak};
 use rpds::HashTrieMapSync;
 
 use crate::sender::AddressRanges;
@@ -168,9 +170,26 @@ impl Tenants {
             .account
             .as_ref()?
             .shared_name;
-        let file_tenant = self.file_bindings.tenant(tenant);
-        let bound = file_tenant.or_else(|| self.managed_bindings.tenant(tenant))?;
+        let bound = self.bound_tenant(tenant)?;
         bound.accounts.contains_key(name).then_some(name.as_str())
+    }
+
+    /// Returns a tenant's accounts, if it has any.
+    pub fn bound_tenant(&self, name: &str) -> Option<&Arc<BoundTenant>> {
+        let file_tenant = self.file_bindings.tenant(name);
+        file_tenant.or_else(|| self.managed_bindings.tenant(name))
+    }
+
+    /// Returns each tenant that has accounts.
+    pub fn bound_tenants(&self) -> impl Iterator<Item = &Arc<BoundTenant>> {
+        let names = self.file_bindings.tenant_names();
+        let names = names.chain(self.managed_bindings.tenant_names());
+        names.filter_map(|name| self.bound_tenant(name.as_str()))
+    }
+
+    /// Returns a tenant's sources in unspecified order.
+    pub fn sources_of(&self, tenant: &str) -> impl Iterator<Item = &Arc<Source>> {
+        self.tenant(tenant).into_iter().flat_map(HashMap::values)
     }
 
     /// Returns whether any source requires a client certificate.
@@ -209,15 +228,10 @@ impl Tenants {
         if let Some(sources) = self.tenant(name) {
             return Some(&sources.values().next()?.quota);
         }
-        let file_tenant = self.file_bindings.tenant(name);
-        Some(
-            &file_tenant
-                .or_else(|| self.managed_bindings.tenant(name))?
-                .quota,
-        )
+        Some(&self.bound_tenant(name)?.quota)
     }
 
-    /// Copies from the previous snapshot which sources have slow plugin calls and how much of each quota is used, so that
+    /// Copies from the previous snapshot which sources have slow plugin calls or rejections, and how much of each quota is used, so that
     /// a configuration reload does not reset this information.
     pub fn inherit_state(&self, before: &Self) {
         for (tenant, quota) in self.quotas() {
@@ -231,6 +245,7 @@ impl Tenants {
             if let (Ok(ready), Some(Ok(known))) = (&source.state, old_state) {
                 let until = known.long_until.load(Relaxed);
                 ready.long_until.store(until, Relaxed);
+                ready.rejections.inherit_streak(&known.rejections);
             }
         }
     }
@@ -340,7 +355,7 @@ pub struct ReadySource {
     /// The time until which this source's plugin calls are expected to be slow and are offloaded, in milliseconds on
     /// the monotonic clock. 0 if no call has been slow.
     pub long_until: AtomicU64,
-    /// The recent rejections by the plugin.
+    /// The recent rejections.
     pub rejections: RejectionRate,
     /// A digest of the secrets' values. Without it, every reload builds the source again.
     pub secrets_digest: Option<[u8; 32]>,

@@ -34,6 +34,7 @@ use hyper::body::{Body, Incoming};
 use percent_encoding::percent_decode_str;
 use query::Query;
 use serde_json::{Value, json};
+use status::ProblemSource;
 use tokio::time::timeout;
 use uuid::Uuid;
 
@@ -72,6 +73,7 @@ pub struct AdminHandler<B> {
     is_gateway: bool,
     backups: Option<BackupEndpoint>,
     objects: ObjectServer,
+    problems: Option<Arc<dyn ProblemSource>>,
 }
 
 impl<B: Backend> AdminHandler<B> {
@@ -86,6 +88,7 @@ impl<B: Backend> AdminHandler<B> {
             worker: WorkerSlot::default(),
             is_gateway: true,
             backups: None,
+            problems: None,
         }
     }
 
@@ -122,17 +125,9 @@ impl<B: Backend> AdminHandler<B> {
         // The worker's problems never make a gateway unready, because it can still accept events.
         let is_cut_off =
             !self.is_gateway && !self.worker.get().is_some_and(WorkerInstance::is_ready);
-        let problems = [
-            self.readiness.problems(),
-            self.readiness.refresh_problems(),
-            self.readiness.control_problems(),
-        ];
-        let problems = problems.iter().flat_map(|group| &group.all).cloned();
-        let problems = problems.chain(self.gateway.disk_problem().map(String::from));
-        let worker_loss = || self.worker.get()?.parking_loss().map(String::from);
-        let problems = problems.chain(self.readiness.parking_loss().or_else(worker_loss));
-        let problems = problems.chain(is_cut_off.then(|| "the queue is not responding".into()));
-        (self.readiness.get() && !is_cut_off, problems.collect())
+        let mut problems = self.readiness.messages(&self.gateway, self.worker.get());
+        problems.extend(is_cut_off.then(|| "the queue is not responding".into()));
+        (self.readiness.get() && !is_cut_off, problems)
     }
 
     /// Responds to `/readyz`. The response includes details only if `shows_details` is true, which means that the client is
@@ -327,11 +322,9 @@ impl<B: Backend> AdminHandler<B> {
             "/readyz" => self.readyz(is_authorized),
             "/metrics" => self.metrics(),
             "/status" => {
-                if let Some(worker) = self.worker.get() {
-                    worker.refresh_status().await;
-                }
+                let problems = self.current_problems().await;
                 self.run_blocking_query(request.uri(), |admin, _| {
-                    json_response(StatusCode::OK, &json!(admin.status()))
+                    json_response(StatusCode::OK, &json!(admin.status(problems)))
                 })
                 .await
             }
@@ -358,7 +351,7 @@ impl<B: Backend> AdminHandler<B> {
     async fn run_blocking_query(
         self: &Arc<Self>,
         uri: &Uri,
-        handler: fn(&Self, Query<'_>) -> Response<Full<Bytes>>,
+        handler: impl FnOnce(&Self, Query<'_>) -> Response<Full<Bytes>> + Send + 'static,
     ) -> Response<Full<Bytes>> {
         let admin = Arc::clone(self);
         let query = uri.query().unwrap_or_default().to_owned();

@@ -219,6 +219,9 @@ impl<B: Backend> Ingress<B> {
         let label = outcome.label();
         let response_time = begun.elapsed();
         source.metrics.record_outcome(label);
+        if let Ok(ready) = &source.state {
+            ready.rejections.record_outcome(label, received_at);
+        }
         self.gateway.telemetry.record_response_time(response_time);
         failpoint::here(failpoint::BEFORE_ANSWER);
         let response = match &source.state {

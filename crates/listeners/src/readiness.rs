@@ -5,6 +5,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use arc_swap::{ArcSwap, ArcSwapOption};
+use hookgate_backend::Backend;
+use hookgate_ingest::pipeline::Gateway;
+use hookgate_worker::hosted::WorkerInstance;
 
 /// Whether the gateway is ready for deliveries, and the problems that `/readyz` reports.
 #[derive(Debug, Default)]
@@ -80,6 +83,25 @@ impl Readiness {
     /// Returns the reason why the latest configuration change was rejected, if it was.
     pub fn reload_error(&self) -> Option<Arc<String>> {
         self.reload_error.load_full()
+    }
+
+    /// Describes each current problem with the backends, the secrets, the disks and the stores.
+    pub fn messages(
+        &self,
+        gateway: &Gateway<impl Backend>,
+        worker: Option<&WorkerInstance>,
+    ) -> Vec<String> {
+        let groups = [
+            self.problems(),
+            self.refresh_problems(),
+            self.control_problems(),
+        ];
+        let messages = groups.iter().flat_map(|group| &group.all).cloned();
+        let messages = messages.chain(gateway.disk_problem().map(String::from));
+        let worker_loss = || worker?.parking_loss().map(String::from);
+        messages
+            .chain(self.parking_loss().or_else(worker_loss))
+            .collect()
     }
 
     /// Returns whether the gateway is ready: it is serving and has no problem that affects readiness.

@@ -27,6 +27,7 @@ use tokio::runtime::Runtime;
 use tokio::time::sleep;
 
 use super::backends::Backends;
+use super::problems::ProblemFinder;
 use super::worker::WorkerHost;
 use super::{ActiveConfig, ServiceError};
 
@@ -54,6 +55,7 @@ impl ApiService {
         sandbox: &Arc<Sandbox>,
         gateway: &Arc<Gateway<Backends>>,
         (worker, remote_parking): (&WorkerHost, Option<ParkingHandle>),
+        problems: &Arc<ProblemFinder>,
         runtime: &Runtime,
     ) -> Result<Option<Arc<Self>>, ServiceError> {
         let settings = &active.loaded.settings;
@@ -77,6 +79,7 @@ impl ApiService {
             gateway,
             &worker.slot,
             remote_parking,
+            Arc::clone(problems),
         ));
         gateway
             .binding_status

@@ -104,7 +104,7 @@ fn apply(gateway: &Gateway<Backends>, counts: &HashMap<String, u64>, is_stale: b
         let events = usage.waiting_events + usage.parked_events;
         match quota.observe_backlog(events) {
             Some(true) => tracing::warn!(
-                target: target::MONITOR, tenant, events, "a tenant has reached `max_backlog`: its new events get 429"
+                target: target::MONITOR, tenant, events, "a tenant has reached `max_backlog`: its new events get 429 or are spilled"
             ),
             Some(false) => {
                 tracing::info!(target: target::MONITOR, tenant, "`max_backlog` no longer limits a tenant");

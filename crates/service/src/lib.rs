@@ -17,6 +17,7 @@ mod history;
 mod monitor;
 mod payloads;
 pub mod preview;
+mod problems;
 mod process_limits;
 mod rate_sharing;
 mod recover;
@@ -56,6 +57,7 @@ use hookgate_settings::s3_cache::LastGoodCopy;
 use hookgate_settings::{LoadedConfig, Problems, Role, Severity, WorkerParts};
 use hookgate_telemetry::{SharedTelemetry, Telemetry, target};
 use hookgate_worker::hosted::ParkingHandle;
+use problems::ProblemFinder;
 use reload::Reloader;
 use start::{GatewayParts, ProblemPolicy, StartInputs, StartStage};
 use stores::{StoreGuard, StorePair};
@@ -139,6 +141,7 @@ pub struct Service {
     consumers: ConsumerListenerConfig,
     worker: Arc<WorkerHost>,
     api: Option<Arc<ApiService>>,
+    problems: Arc<ProblemFinder>,
     /// The shared parking store, if the workers are other processes.
     remote_parking: Result<Option<ParkingHandle>, backlog_limit::UnusableStore>,
 }
@@ -360,8 +363,8 @@ impl Service {
             runtime.block_on(Box::pin(ParkingHandle::open(&parking_settings?, proxy)))
         });
         let pair = stores::guarded_pair(settings, &aws, parts.control.as_ref());
-        let shared_parking = remote_parking.clone().unwrap_or_default();
-        let worker = open_worker(parts.worker, &builder, pair, shared_parking, &runtime)?;
+        let shared = || remote_parking.clone().unwrap_or_default();
+        let worker = open_worker(parts.worker, &builder, pair, shared(), &runtime)?;
         let gateway = Arc::new(build_gateway(builder, &parts.loaded, &aws));
         gateway.tenants.store(Arc::new(tenants));
         let live_config = Arc::new(ArcSwap::from_pointee(ActiveConfig {
@@ -369,16 +372,18 @@ impl Service {
             registry: parts.registry,
             keys: parts.keys,
         }));
+        let readiness = Arc::new(Readiness::default());
+        readiness.set_reload_error(refused);
+        let problems = ProblemFinder::new(&gateway, &worker, shared(), &live_config, &readiness);
         let api = ApiService::start(
             &live_config.load(),
             parts.control,
             &parts.sandbox,
             &gateway,
-            (&worker, remote_parking.clone().unwrap_or_default()),
+            (&worker, shared()),
+            &problems,
             &runtime,
         )?;
-        let readiness = Arc::new(Readiness::default());
-        readiness.set_reload_error(refused);
         if let Some(api) = &api {
             api.report(&gateway, &readiness);
         }
@@ -405,6 +410,7 @@ impl Service {
             consumers: parts.consumers,
             worker,
             api,
+            problems,
             remote_parking,
         })
     }

@@ -27,6 +27,8 @@ struct SourceCounts {
     /// `None` at first, because an earlier process may have left an incident open.
     is_reported: Option<bool>,
     retry_at: Option<Instant>,
+    /// The start of the source's streak of rejections at the previous poll.
+    streak_since: Option<u64>,
 }
 
 impl SourceCounts {
@@ -36,6 +38,16 @@ impl SourceCounts {
             (self.genuine, self.rejected) = (genuine, rejected);
         }
         rejected - self.rejected >= REJECTION_THRESHOLD
+    }
+
+    /// Returns the number of genuine deliveries. `accepted` also counts test events, which do not end a streak of rejections.
+    fn genuine_total(&mut self, accepted: u64, streak_since: Option<u64>) -> u64 {
+        let previous = std::mem::replace(&mut self.streak_since, streak_since);
+        if streak_since.is_some() && streak_since == previous {
+            self.genuine
+        } else {
+            accepted
+        }
     }
 
     fn is_report_due(&self, is_rejecting: bool) -> bool {
@@ -68,10 +80,12 @@ pub(super) async fn watch(
             let key = (source.tenant.clone(), source.name.clone());
             let count = |outcome| source.metrics.count(outcome);
             let mut counts = previous_counts.remove(&key).unwrap_or_default();
-            let is_rejecting = counts.observe(
+            let ready = source.state.as_ref().ok();
+            let genuine = counts.genuine_total(
                 count(OutcomeLabel::Accepted) + count(OutcomeLabel::Duplicate),
-                count(OutcomeLabel::Rejected),
+                ready.and_then(|ready| Some(ready.rejections.streak()?.since)),
             );
+            let is_rejecting = counts.observe(genuine, count(OutcomeLabel::Rejected));
             if counts.is_report_due(is_rejecting) {
                 let report_result = store
                     .report_source(key.0.as_str(), key.1.as_str(), is_rejecting)
@@ -107,6 +121,17 @@ mod tests {
         let mut counts = SourceCounts::default();
         assert!(!counts.observe(0, 1) && !counts.is_report_due(false));
         assert!(!counts.observe(1, 1) && counts.is_report_due(false));
+    }
+
+    #[test]
+    fn a_test_event_does_not_end_an_incident() {
+        let mut counts = SourceCounts::default();
+        let polls = [(0, 5, Some(7)), (1, 5, Some(7)), (2, 5, None)];
+        let incident_flags = polls.map(|(accepted, rejected, streak_since)| {
+            let genuine = counts.genuine_total(accepted, streak_since);
+            counts.observe(genuine, rejected)
+        });
+        assert_eq!(incident_flags, [true, true, false]);
     }
 
     #[test]

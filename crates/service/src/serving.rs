@@ -257,6 +257,7 @@ impl Service {
         });
         let handler = AdminHandler::new(Arc::clone(&self.gateway), Arc::clone(&readiness), access);
         let handler = handler.with_worker(Arc::clone(&self.worker.slot), deliveries.is_some());
+        let handler = handler.with_problems(Arc::clone(&self.problems) as _);
         let handler = handler.with_backups(BackupEndpoint::new(
             self.gateway.backend.embedded(),
             settings.worker.sections.parking_directory(),

@@ -1,6 +1,7 @@
-//! `hookgate status`: prints the sources, the queue, the destinations and the parked keys on one screen.
+//! `hookgate status`: prints the problems, the sources, the queue, the destinations and the parked keys on one screen.
 
 mod fleet;
+mod problems;
 
 use std::cmp::Reverse;
 use std::io::{self, Write};
@@ -8,9 +9,11 @@ use std::path::Path;
 use std::time::Duration;
 
 use fleet::FleetStatus;
+use hookgate_control::Timestamp;
 use hookgate_ingest::spill::SpillStatus;
 use hookgate_listeners::admin::status::{QueueStatus, SourceStatus, StatusReport};
 use hookgate_message::escape;
+use hookgate_process::clock::{Clock as _, SystemClock};
 use hookgate_worker::hosted::{DestinationStatus, WorkerStatus};
 
 use super::admin_client::{AdminAddress, AdminClientError, exit_code, runtime};
@@ -96,9 +99,7 @@ pub(super) fn print_destinations(
 
 fn print(report: StatusReport, out: &mut dyn Write) -> io::Result<()> {
     writeln!(out, "{}", if report.ready { "ready" } else { "not ready" })?;
-    for problem in &report.troubles {
-        writeln!(out, "problem: {}", escape::lines(problem))?;
-    }
+    problems::print(&report.troubles, &report.problems, out)?;
     if let Some(refused) = &report.refused_change {
         writeln!(
             out,
@@ -270,6 +271,10 @@ fn truncate_error(error: Option<&str>) -> String {
         Some((end, _)) => format!("{}…", &line[..end]),
         None => line,
     }
+}
+
+fn seconds_since(time: Timestamp) -> u64 {
+    SystemClock.wall_ms().saturating_sub(time.0) / 1000
 }
 
 fn format_seconds(seconds: u64) -> humantime::FormattedDuration {

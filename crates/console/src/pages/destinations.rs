@@ -3,59 +3,50 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use hookgate_control::{Backlog, DestinationStatus, Health, LatestResults, ManagedBy, TestResult};
+use hookgate_control::{
+    Backlog, BacklogList, DestinationStatus, Health, LatestResults, ListedProblem, ManagedBy,
+    ProblemKind, TestResult,
+};
 use hookgate_schema::DestinationSettings;
 use maud::{Markup, html};
 use serde::de::IgnoredAny;
 use serde_json::json;
 
+use super::overview::problems;
 use super::{event, setup};
 use crate::client::{Problem, Result};
-use crate::model::{List, TenantObject};
+use crate::model::TenantObject;
 use crate::view::components::{action_button, badge, empty_state, notice, table};
 use crate::view::format::{number, time_ago};
 use crate::view::layout::{Page, Reply};
-use crate::visit::{Visit, encode_path_segment, link, with_query};
+use crate::visit::{Visit, encode_path_segment, with_query};
 
 /// The combined knowledge of the history and the parking store, either of which may be unavailable.
 #[derive(Default)]
-pub(super) struct Destination {
-    pub latest: LatestResults,
-    pub backlog: Option<u64>,
+struct Destination {
+    latest: LatestResults,
+    backlog: Option<u64>,
     is_paused: bool,
     has_history: bool,
+    problem: Option<ListedProblem>,
 }
 
 impl Destination {
-    pub fn state(&self) -> &'static str {
-        match &self.latest {
-            _ if self.is_paused => "paused",
-            _ if self.latest.name.ends_with("/(held)") => "waiting",
-            _ if !self.has_history => "unknown",
-            latest if latest.failing && latest.status == Some(429) => "rate-limited",
-            LatestResults { failing: true, .. } => "failing",
-            LatestResults {
-                succeeded_at: Some(_),
-                ..
-            } => "healthy",
-            _ if self.backlog > Some(0) => "waiting",
-            _ => "unused",
+    fn state(&self) -> &'static str {
+        if self.is_paused {
+            return "paused";
         }
-    }
-
-    pub fn url(&self) -> String {
-        let LatestResults { tenant, name, .. } = &self.latest;
-        match name.split_once('/').filter(|_| tenant.is_some()) {
-            Some((tenant, "(held)")) => link(Some(tenant), "/events?state=waiting"),
-            Some((tenant, "(global)")) => link(Some(tenant), "/destinations"),
-            Some((tenant, name)) => link(
-                Some(tenant),
-                &format!("/destinations/{}", encode_path_segment(name)),
-            ),
-            None => link(
-                None,
-                &format!("/destinations/{}", encode_path_segment(name)),
-            ),
+        if let Some(problem) = &self.problem {
+            return problems::state(problem.kind);
+        }
+        match &self.latest {
+            latest if latest.failing && latest.status == Some(429) => "rate-limited",
+            latest if latest.failing => "failing",
+            _ if self.backlog > Some(0) || self.latest.name.ends_with("/(held)") => "waiting",
+            _ if !self.has_history => "unknown",
+            latest if latest.succeeded_at.is_some() => "healthy",
+            latest if latest.failed_at.is_some() => "idle",
+            _ => "unused",
         }
     }
 
@@ -69,41 +60,53 @@ impl Destination {
 }
 
 /// Returns the destinations in the order of their names, with those that need attention first.
-pub(super) fn merge_health_and_backlogs(
-    health: &Result<Health>,
-    backlogs: &Result<List<Backlog>>,
+fn merge(
+    health: Option<&Health>,
+    backlogs: &[Backlog],
+    problems: &[ListedProblem],
 ) -> Vec<Destination> {
-    let mut by_name = BTreeMap::<&str, Destination>::new();
-    for backlog in backlogs.iter().flat_map(|backlogs| &backlogs.items) {
-        let latest = LatestResults {
-            tenant: backlog.tenant.clone(),
-            name: backlog.name.clone(),
+    let unknown = |tenant: &Option<String>, name: &str| Destination {
+        latest: LatestResults {
+            tenant: tenant.clone(),
+            name: name.to_owned(),
             ..LatestResults::default()
+        },
+        has_history: health.is_some(),
+        ..Destination::default()
+    };
+    let mut by_name = BTreeMap::<&str, Destination>::new();
+    for backlog in backlogs {
+        let destination = Destination {
+            backlog: Some(backlog.events),
+            is_paused: backlog.paused_since.is_some(),
+            ..unknown(&backlog.tenant, &backlog.name)
         };
-        let is_paused = backlog.paused_since.is_some();
-        let has_history = health.is_ok();
-        by_name.insert(
-            &backlog.name,
-            Destination {
-                latest,
-                backlog: Some(backlog.events),
-                is_paused,
-                has_history,
-            },
-        );
+        by_name.insert(&backlog.name, destination);
     }
     for latest in health.iter().flat_map(|health| &health.destinations) {
         let destination = by_name.entry(&latest.name).or_default();
         (destination.latest, destination.has_history) = (latest.clone(), true);
     }
+    for problem in problems {
+        let Some(name) = &problem.destination else {
+            continue;
+        };
+        // A destination's own status shows the end of a pause sooner than the list of problems does.
+        if problem.kind != ProblemKind::DestinationPaused {
+            let entry = by_name.entry(name);
+            let destination = entry.or_insert_with(|| unknown(&problem.tenant, name));
+            destination.backlog = destination.backlog.or(problem.events);
+            destination.problem = Some(problem.clone());
+        }
+    }
     let mut sorted_destinations: Vec<_> = by_name.into_values().collect();
     sorted_destinations
-        .sort_by_key(|destination| (!destination.latest.failing, !destination.is_paused));
+        .sort_by_key(|it| (it.problem.is_none() && !it.latest.failing, !it.is_paused));
     sorted_destinations
 }
 
 /// Describes the latest failure.
-pub(super) fn describe_failure(latest: &LatestResults) -> String {
+fn describe_failure(latest: &LatestResults) -> String {
     latest
         .status
         .map_or("No response".into(), |status| format!("HTTP {status}"))
@@ -113,7 +116,7 @@ fn render_row(visit: &Visit, destination: &Destination) -> Markup {
     let latest = &destination.latest;
     html! {
         tr {
-            td { a href=(destination.url()) { bdi { (latest.name) } } @if latest.tenant.is_none() { " " span.muted { "global" } } }
+            td { a href=(problems::destination_url(latest.tenant.as_deref(), &latest.name)) { bdi { (latest.name) } } @if latest.tenant.is_none() { " " span.muted { "global" } } }
             td data-label="Health" { (badge(destination.state())) }
             td data-label="Circuit" { (destination.circuit_state()) }
             td data-label="Backlog" { (destination.backlog.map_or("–".into(), number)) }
@@ -123,40 +126,78 @@ fn render_row(visit: &Visit, destination: &Destination) -> Markup {
     }
 }
 
-/// Also returns the notices about stores that are unavailable. Fails if neither has answered.
-async fn read(
-    visit: &Visit,
-    backlogs: Result<List<Backlog>>,
-) -> Result<(Vec<Destination>, Markup)> {
-    let health = visit.get("/health").await;
-    let problems: Vec<&Problem> = health
-        .as_ref()
-        .err()
-        .into_iter()
+struct DestinationList {
+    all: Vec<Destination>,
+    /// The notices about stores that are unavailable.
+    notices: Markup,
+    /// Whether further destinations may be failing.
+    has_more: bool,
+}
+
+/// Fails if neither the history nor the parking store has answered.
+async fn read(visit: &Visit, backlogs: Result<&[Backlog]>) -> Result<DestinationList> {
+    let health: Result<Health> = visit.get("/health").await;
+    if let (Err(first), Err(_)) = (&health, &backlogs) {
+        return Err(first.clone());
+    }
+    let errors: Vec<&Problem> = (health.as_ref().err().into_iter())
         .chain(backlogs.as_ref().err())
         .collect();
-    match problems[..] {
-        [first, _] => Err(first.clone()),
-        _ => Ok((
-            merge_health_and_backlogs(&health, &backlogs),
-            html! { @for problem in problems { (problem) } },
-        )),
+    let list = problems::about(visit, "destinations").await;
+    let is_further_error = |problem: &ListedProblem| {
+        problem.kind == ProblemKind::Unreadable
+            && errors.iter().all(|error| error.detail != problem.message)
+    };
+    Ok(DestinationList {
+        all: merge(
+            health.as_ref().ok(),
+            backlogs.as_ref().copied().unwrap_or_default(),
+            list.as_ref().map_or(&[], |list| &list.items),
+        ),
+        notices: html! { @for error in &errors { (error) } (problems::render_notices(visit, &list, is_further_error)) },
+        has_more: health.as_ref().is_ok_and(|health| health.has_more),
+    })
+}
+
+fn render_empty_list(visit: &Visit, backlogs: &Result<BacklogList>) -> Markup {
+    match (backlogs, &visit.tenant) {
+        (Err(_), _) => empty_state("This list is incomplete", "The reason is above."),
+        (Ok(list), Some(_)) if list.has_global_routes => empty_state(
+            "This tenant's events go to the operator's destinations",
+            "To also receive them at a URL of the tenant's own, add a destination, and then a route to it.",
+        ),
+        (Ok(_), Some(_)) => empty_state(
+            "This tenant has no destinations",
+            "A destination is the URL that events are delivered to. Add one, and then a route to it.",
+        ),
+        (Ok(_), None) => empty_state(
+            "No destination needs attention",
+            html! { a href="/console/tenants" { "Choose a tenant" } " to see all of its destinations." },
+        ),
     }
 }
 
 pub(crate) async fn list(visit: Arc<Visit>) -> Result<Reply> {
-    let (all, notices) = read(&visit, visit.get("/backlogs").await).await?;
+    let backlogs: Result<BacklogList> = visit.get("/backlogs").await;
+    let items = backlogs.as_ref().map(|list| &list.items[..]);
+    let DestinationList {
+        all,
+        notices,
+        has_more,
+    } = read(&visit, items.map_err(Problem::clone)).await?;
+    let has_more = has_more || backlogs.as_ref().is_ok_and(|list| list.omitted.is_some());
     let body = html! {
         div data-refresh="5" {
             (notices)
             div.card.flush {
-                @if !all.is_empty() {
-                    (table(&["Name", "Health", "Circuit", "Backlog", "Last delivery", "Last failure"], html! { @for destination in &all { (render_row(&visit, destination)) } }))
-                } @else if visit.tenant.is_some() {
-                    (empty_state("This tenant has no destinations", "A destination is the URL that events are delivered to. Add one, and then a route to it."))
+                @if all.is_empty() {
+                    (render_empty_list(&visit, &backlogs))
                 } @else {
-                    (empty_state("No destination needs attention", html! { a href="/console/tenants" { "Choose a tenant" } " to see all of its destinations." }))
+                    (table(&["Name", "Health", "Circuit", "Backlog", "Last delivery", "Last failure"], html! { @for destination in &all { (render_row(&visit, destination)) } }))
                 }
+            }
+            @if has_more {
+                p.muted { "This list may leave out smaller backlogs and earlier failures. " a href="/console/tenants" { "Choose a tenant" } " to see all of its destinations." }
             }
         }
         @if visit.tenant.is_none() {
@@ -194,19 +235,12 @@ async fn fetch_status(visit: &Visit, path: &str) -> Result<Result<DestinationSta
     }
 }
 
-fn status_to_backlogs(visit: &Visit, name: &str, status: &DestinationStatus) -> List<Backlog> {
-    let backlog = Backlog {
+fn status_to_backlog(visit: &Visit, name: &str, status: &DestinationStatus) -> Backlog {
+    Backlog {
         tenant: visit.tenant.clone(),
         name: name.to_owned(),
         events: status.backlog_events,
         paused_since: status.paused_since,
-    };
-    List {
-        items: vec![backlog],
-        next: None,
-        scan: None,
-        gaps: Vec::new(),
-        warnings: Vec::new(),
     }
 }
 
@@ -253,8 +287,10 @@ async fn details_page(visit: &Visit, message: Markup) -> Result<Reply> {
     };
     let status = fetch_status(visit, &path).await?;
     let next_attempt = status.as_ref().ok().and_then(|status| status.next_attempt);
-    let backlogs = status.map(|status| status_to_backlogs(visit, &name, &status));
-    let (all, notices) = read(visit, backlogs).await?;
+    let backlog = status.map(|status| status_to_backlog(visit, &name, &status));
+    let backlogs = backlog.as_ref().map(std::slice::from_ref);
+    let DestinationList { all, notices, .. } =
+        read(visit, backlogs.map_err(Problem::clone)).await?;
     let steps = setup::after_destination(visit).await;
     let destination = all
         .into_iter()
@@ -262,14 +298,16 @@ async fn details_page(visit: &Visit, message: Markup) -> Result<Reply> {
         .unwrap_or_default();
     let latest = &destination.latest;
     let failure = latest_failure(visit, &destination.latest).await;
-    let body = html! {
-        (message) (notices) (steps.unwrap_or_default())
+    let live = html! {
+        (notices) (steps.unwrap_or_default())
         @if destination.is_paused {
             (notice("warn", "this destination is paused", Some("its events wait in the backlog until it is resumed")))
         } @else if latest.circuit_open {
             (notice("warn", "the circuit is open", Some("Hookgate sends probes, and delivers the backlog in order as soon as one succeeds")))
         } @else if destination.state() == "rate-limited" {
             (notice("warn", "this destination is limiting requests", Some("events wait as long as its Retry-After header asks, up to 10 minutes at a time. To avoid that, lower the destination's rate")))
+        } @else if let Some(problem) = &destination.problem {
+            (problems::render_notice(visit, problem))
         }
         dl.card.facts {
             div { dt { "Health" } dd { (badge(destination.state())) } }
@@ -281,6 +319,7 @@ async fn details_page(visit: &Visit, message: Markup) -> Result<Reply> {
         }
         (failure.unwrap_or_default())
     };
+    let body = html! { (message) div data-refresh="2" { (live) } };
     let url = visit.link(&path);
     let destination_filter = [("destination", &visit.object)];
     let can_test = object

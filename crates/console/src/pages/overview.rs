@@ -1,24 +1,22 @@
 //! The first page: what needs attention, the charts, and the queue.
 
+pub(super) mod problems;
+
 use std::sync::Arc;
 
-use hookgate_control::{
-    Activity, Backlog, Health, LatestResults, ParkedKey, QueueStatus, RecoveryProblem,
-    SilentSource, Tenant, TenantState, Usage,
-};
-use maud::{Markup, Render, html};
+use hookgate_control::{Activity, ProblemList, QueueStatus, Tenant, Usage};
+use maud::{Markup, html};
 
-use super::destinations::{self, Destination};
-use super::{parked, setup, usage};
+use super::{setup, usage};
 use crate::client::Result;
 use crate::model::List;
 use crate::view::chart::{Chart, Series, queue_gauge};
 use crate::view::components::{badge, empty_state, notice, render_gaps};
-use crate::view::format::{count, duration, number, time_ago};
+use crate::view::format::{count, duration, number};
 use crate::view::layout::{Page, Reply};
-use crate::visit::{Visit, link, with_query};
+use crate::visit::{Visit, with_query};
 
-/// The maximum number of problems of each kind that are listed.
+/// The maximum number of problems of each kind that are listed at first.
 const MAX_SHOWN_PROBLEMS: usize = 5;
 
 const PERIODS: [(&str, &str); 3] = [
@@ -86,131 +84,6 @@ const CHARTS: [Chart; 3] = [
     },
 ];
 
-fn attention_item(
-    state: &str,
-    name: &str,
-    description: impl Render,
-    (url, action): (String, &str),
-) -> Markup {
-    html! { li { (badge(state)) div { a href=(url) { bdi { (name) } span.action { (action) } } p { (description) } } } }
-}
-
-fn destination_item(visit: &Visit, destination: &Destination) -> Markup {
-    let latest = &destination.latest;
-    let description = html! {
-        @if latest.failing { (destinations::describe_failure(latest)) ", " (time_ago(latest.failed_at, visit.now)) ". " }
-        @if let Some(events @ 1..) = destination.backlog { (count(events, "event")) " waiting." }
-    };
-    attention_item(
-        destination.state(),
-        &latest.name,
-        description,
-        (destination.url(), "Open the destination"),
-    )
-}
-
-fn key_item(visit: &Visit, key: &ParkedKey) -> Markup {
-    let error = key.events.first().and_then(|event| event.error.as_deref());
-    let description = html! { (count(key.count, "event")) ", parked " (time_ago(Some(key.since), visit.now)) @if let Some(error) = error { ": " bdi { (error) } } };
-    attention_item(
-        "parked",
-        &key.key,
-        description,
-        (parked::url(&key.tenant, &key.key), "Retry or skip"),
-    )
-}
-
-fn source_item(visit: &Visit, source: &LatestResults) -> Markup {
-    let name = visit.source_name(source.tenant.as_deref().unwrap_or_default(), &source.name);
-    let description = html! { "The latest delivery was rejected as " (source.cause.as_deref().unwrap_or_default()) ", " (time_ago(source.failed_at, visit.now)) "." };
-    let url = link(
-        source.tenant.as_deref(),
-        &with_query("/rejections", &[("source", &source.name)]),
-    );
-    attention_item("rejecting", &name, description, (url, "See the cause"))
-}
-
-fn silent_item(visit: &Visit, source: &SilentSource) -> Markup {
-    let description =
-        html! { "It has accepted no event since " (time_ago(Some(source.since), visit.now)) "." };
-    let url = link(Some(&source.tenant), &format!("/sources/{}", source.name));
-    let name = visit.source_name(&source.tenant, &source.name);
-    attention_item("silent", &name, description, (url, "Open the source"))
-}
-
-fn recovery_item(visit: &Visit, problem: &RecoveryProblem) -> Markup {
-    // The source's page shows the hint.
-    let message = problem.message.lines().next().unwrap_or_default();
-    let description = html! { "Recovery reports: " bdi { (message) } "." };
-    let url = link(Some(&problem.tenant), &format!("/sources/{}", problem.name));
-    let name = visit.source_name(&problem.tenant, &problem.name);
-    attention_item("incomplete", &name, description, (url, "Open the source"))
-}
-
-fn render_attention_list(
-    visit: &Visit,
-    health: &Result<Health>,
-    backlogs: &Result<List<Backlog>>,
-    keys: &Result<List<ParkedKey>>,
-    silent: &[SilentSource],
-    recovery: &Result<List<RecoveryProblem>>,
-) -> Markup {
-    let recovery_problems: Vec<_> = recovery.iter().flat_map(|list| &list.items).collect();
-    let mut unhealthy_destinations = destinations::merge_health_and_backlogs(health, backlogs);
-    unhealthy_destinations
-        .retain(|destination| matches!(destination.state(), "failing" | "rate-limited" | "paused"));
-    let rejecting_sources: Vec<_> = health
-        .iter()
-        .flat_map(|health| &health.sources)
-        .filter(|source| source.failing)
-        .collect();
-    let parked_keys: Vec<_> = keys.iter().flat_map(|keys| &keys.items).collect();
-    let more_links = [
-        (
-            unhealthy_destinations.len() > MAX_SHOWN_PROBLEMS,
-            "/destinations",
-            "More destinations",
-        ),
-        (
-            keys.as_ref().is_ok_and(|keys| keys.next.is_some()),
-            "/parked",
-            "More parked keys",
-        ),
-        (
-            rejecting_sources.len() > MAX_SHOWN_PROBLEMS,
-            "/rejections",
-            "More rejections",
-        ),
-    ];
-    html! {
-        section.card.attention {
-            h2 { "Needs attention" }
-            @if unhealthy_destinations.is_empty() && rejecting_sources.is_empty() && parked_keys.is_empty() && silent.is_empty() && recovery_problems.is_empty() {
-                p.muted {
-                    @if health.is_err() || keys.is_err() || recovery.is_err() {
-                        "This list is incomplete, for the reason above."
-                    } @else if keys.as_ref().is_ok_and(|keys| keys.next.is_some()) {
-                        "The search for parked keys has not finished."
-                    } @else {
-                        "Nothing. No destination is failing, no key is parked, and no source is rejecting deliveries, silent or known to miss events."
-                    }
-                }
-            } @else {
-                ul {
-                    @for destination in unhealthy_destinations.iter().take(MAX_SHOWN_PROBLEMS) { (destination_item(visit, destination)) }
-                    @for key in parked_keys { (key_item(visit, key)) }
-                    @for source in rejecting_sources.iter().take(MAX_SHOWN_PROBLEMS) { (source_item(visit, source)) }
-                    @for source in silent.iter().take(MAX_SHOWN_PROBLEMS) { (silent_item(visit, source)) }
-                    @for problem in recovery_problems.iter().take(MAX_SHOWN_PROBLEMS) { (recovery_item(visit, problem)) }
-                }
-            }
-            @if silent.len() > MAX_SHOWN_PROBLEMS { p.muted { "And " (count((silent.len() - MAX_SHOWN_PROBLEMS) as u64, "more silent source")) "." } }
-            @if recovery_problems.len() > MAX_SHOWN_PROBLEMS { p.muted { "Recovery reports " (count((recovery_problems.len() - MAX_SHOWN_PROBLEMS) as u64, "more problem")) "." } }
-            @for (_, path, label) in more_links.iter().filter(|(has_more, ..)| *has_more) { a.more href=(visit.link(path)) { (label) } }
-        }
-    }
-}
-
 fn queue_card(queue: &QueueStatus) -> Markup {
     let (state, meaning) = match queue.pressure.as_str() {
         _ if queue.disk_problem.is_some() => ("full", "Events get 503 for lack of disk space."),
@@ -221,7 +94,7 @@ fn queue_card(queue: &QueueStatus) -> Markup {
         ),
         _ => (
             "full",
-            "New events get 429, so that their providers retry later.",
+            "New events are spilled if their source spills. The others get 429, so that their providers retry later.",
         ),
     };
     html! {
@@ -239,7 +112,7 @@ fn queue_card(queue: &QueueStatus) -> Markup {
                 Some((events, seconds)) => p { (badge("waiting")) " " (count(events, "event")) " in the spill, the oldest for " (duration(seconds * 1000)) "." },
                 None => {},
             }
-            p.muted { "Fair shares apply from the low water mark, and 429 from the high one. Backlogs do not count." }
+            p.muted { "Fair shares apply from the low water mark, and all tenants are limited from the high one. Backlogs do not count." }
         }
     }
 }
@@ -267,45 +140,31 @@ pub(crate) async fn show(visit: Arc<Visit>) -> Result<Reply> {
         Some(_) => (Some(visit.get::<Tenant>("").await?), None),
         None => (None, Some(visit.get::<QueueStatus>("/queue").await?)),
     };
+    if let Some(tenant) = tenant.filter(|tenant| tenant.state.is_deleted()) {
+        let message = format!("this tenant is {}", tenant.state.name());
+        let body = notice("warn", &message, Some("its events are not delivered"));
+        return Page::new("Overview", body).into();
+    }
     let period = visit.fields.get("period").unwrap_or("hour");
-    // A store that has just failed is not asked again, because each call may wait for a timeout.
-    let fetch_history = async {
-        let activity: Result<Activity> = visit
-            .get(&with_query("/activity", &[("period", period)]))
-            .await;
-        let health: Result<Health> = match &activity {
-            Ok(_) => visit.get("/health").await,
-            Err(problem) => Err(problem.clone()),
-        };
-        let tenant_usage = match visit.tenant {
-            Some(_) => visit.get::<Usage>("/usage").await.ok(),
-            None => None,
-        };
-        (activity, health, tenant_usage)
+    let can_expand = visit.fields.get("problems") != Some("all");
+    let limit = if can_expand {
+        MAX_SHOWN_PROBLEMS
+    } else {
+        problems::MAX_PROBLEMS
     };
-    let fetch_parking = async {
-        let backlogs: Result<List<Backlog>> = visit.get("/backlogs").await;
-        let keys: Result<List<ParkedKey>> = match &backlogs {
-            Ok(_) => {
-                visit
-                    .get(&format!("/parked?limit={MAX_SHOWN_PROBLEMS}"))
-                    .await
-            }
-            Err(problem) => Err(problem.clone()),
-        };
-        (backlogs, keys)
+    let list: Result<ProblemList> = visit.get(&format!("/problems?limit={limit}")).await;
+    let activity: Result<Activity> = visit
+        .get(&with_query("/activity", &[("period", period)]))
+        .await;
+    let is_listed = |message: &str| {
+        let mut listed = list.iter().flat_map(|list| &list.items);
+        listed.any(|problem| problem.message == message)
     };
-    // A tenant's page has already read the control store.
-    let control_store_problem = async {
-        match visit.tenant {
-            Some(_) => None,
-            None => visit.get::<List<Tenant>>("/tenants?limit=1").await.err(),
-        }
+    let activity_error = activity.as_ref().err().filter(|it| !is_listed(&it.detail));
+    let tenant_usage = match visit.tenant {
+        Some(_) => visit.get::<Usage>("/usage").await.ok(),
+        None => None,
     };
-    let ((activity, health, tenant_usage), (backlogs, keys), control_store_problem) =
-        tokio::join!(fetch_history, fetch_parking, control_store_problem);
-    let silent = super::silence::silent_sources(&visit).await;
-    let recovery: Result<List<RecoveryProblem>> = visit.get("/recovery-problems").await;
     let has_traffic = |Activity { total, .. }: &Activity| {
         total.accepted + total.duplicate + total.rejected + total.delivered + total.failed > 0
     };
@@ -316,14 +175,9 @@ pub(crate) async fn show(visit: Arc<Visit>) -> Result<Reply> {
     };
     let body = html! {
         div data-refresh="5" {
-            @if let Some(tenant) = tenant.filter(|tenant| tenant.state != TenantState::Active) {
-                (notice("warn", &format!("this tenant is {}", tenant.state.name()), Some("its events are not delivered")))
-            }
-            @if let Some(problem) = queue.as_ref().and_then(|queue| queue.disk_problem.as_ref()) { (notice("bad", problem, None)) }
-            @for problem in control_store_problem.iter().chain(health.as_ref().err()).chain(keys.as_ref().err()).chain(recovery.as_ref().err()) { (problem) }
-            @if let Some(tenant_usage) = &tenant_usage { (usage::render_limit_warnings(tenant_usage)) }
+            @if let Some(error) = activity_error { (error) }
             (advice)
-            (render_attention_list(&visit, &health, &backlogs, &keys, &silent, &recovery))
+            (problems::render_list(&visit, &list, can_expand))
             @if let Ok(activity) = &activity { (render_gaps(&activity.gaps)) }
             div.charts {
                 @if let Ok(activity) = &activity { @for chart in &CHARTS { (chart.draw(activity)) } }

@@ -3,12 +3,13 @@
 use std::sync::Arc;
 
 use axum::http::Method;
-use hookgate_control::{Backlog, TenantRouting};
+use hookgate_control::{Backlog, BacklogList, ProblemKind, TenantRouting};
 use hookgate_schema::{Patterns, RouteSettings, Unmatched};
 use maud::{Markup, html};
 use serde_json::{Value, json};
 
 use super::editor::{Draft, ObjectForm};
+use super::overview::problems;
 use super::schema_form::{add_other_settings, input, select};
 use super::setup;
 use crate::client::{ApiCall, Problem, Result};
@@ -60,11 +61,17 @@ pub(crate) async fn list(visit: Arc<Visit>) -> Result<Reply> {
         }
         _ => "If none matches, its key is parked.",
     };
+    let source_problems = problems::about(&visit, "sources").await;
+    let has_only_global_routes = routes.items.is_empty()
+        && (visit.get("/backlogs").await).is_ok_and(|list: BacklogList| list.has_global_routes);
     let body = html! {
         (steps.unwrap_or_default())
+        (problems::render_notices(&visit, &source_problems, |problem| problem.kind == ProblemKind::SourceUnrouted))
         @for warning in &routing.warnings { (render_finding("warn", warning)) }
         div.card.flush {
-            @if routes.items.is_empty() {
+            @if has_only_global_routes {
+                (empty_state("The operator's routes apply to this tenant", "Add a route to also send its events to a destination of its own."))
+            } @else if routes.items.is_empty() {
                 (empty_state("There are no routes yet", "A route sends the events that match it to destinations. Add one before the first event arrives."))
             } @else {
                 (table(&["Name", "Source", "Event type", "Filter", "Destinations"], html! { @for route in &routes.items { (render_row(&visit, route, can_edit)) } }))

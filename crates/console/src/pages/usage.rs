@@ -30,14 +30,8 @@ fn rows(all: &Usage) -> Vec<UsageRow> {
 /// Warns of each limit that is near or has been reached.
 pub(super) fn render_limit_warnings(all: &Usage) -> Markup {
     html! {
-        @for row in rows(all) {
-            @let percent = row.usage.percent();
-            @let message = format!("{percent}% of the limit on {} is used", row.label.to_lowercase());
-            @if percent >= 100 {
-                (notice("bad", &message, Some("new events get 429 until stored ones are delivered or dropped")))
-            } @else if percent >= LimitUsage::WARNING_PERCENT {
-                (notice("warn", &message, Some("at the limit, new events get 429")))
-            }
+        @for warning in all.warnings() {
+            (notice(if warning.is_reached { "bad" } else { "warn" }, &warning.message, Some(&warning.hint)))
         }
     }
 }

@@ -1,16 +1,20 @@
 //! Runs operations on a tenant's history, parked keys and destinations.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use axum::extract::{FromRequestParts, RawPathParams};
 use axum::http::request::Parts;
 use hookgate_history::HistoryStore;
+use tokio::time::timeout;
 
 use super::backlogs::BacklogCache;
 use super::extract::actor;
 use super::permits::PermitPurpose;
 use super::state::ApiState;
 use crate::host::Host;
+use crate::host::delivery::BacklogStatus;
 use crate::operations::Control;
 use crate::operations::scope::TenantScope;
 use crate::problem::{ApiError, ApiResult};
@@ -92,6 +96,18 @@ impl Scoped {
 
     pub fn backlogs(&self) -> Arc<BacklogCache> {
         Arc::clone(&self.state.backlogs)
+    }
+
+    /// Reads the backlogs for a response that must be available while the parking store is not.
+    pub async fn backlogs_within(
+        &self,
+        limit: Duration,
+    ) -> Option<Arc<BTreeMap<String, BacklogStatus>>> {
+        let cache = self.backlogs();
+        let reading = self.with_delivery_host(|host| async move {
+            Ok(timeout(limit, cache.read(&*host)).await.ok().transpose()?)
+        });
+        reading.await.ok().flatten()
     }
 
     /// Fails unless the source exists and the token could change it. `action` completes the message.

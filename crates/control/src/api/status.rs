@@ -1,7 +1,5 @@
 //! The routes that show the state of one tenant, or of all: counts, health, backlogs and the queue.
 
-use std::cmp::Reverse;
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use axum::http::StatusCode;
@@ -9,7 +7,6 @@ use axum::response::Response;
 use hookgate_history::held_backlog;
 use hookgate_schema::api::Timestamp;
 use serde::{Deserialize, Serialize};
-use tokio::time::timeout;
 use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
@@ -57,9 +54,16 @@ pub struct Backlog {
 }
 
 /// The backlogs of several destinations. They can be 2 seconds old.
-#[derive(Serialize, ToSchema)]
-struct BacklogList {
-    items: Vec<Backlog>,
+#[derive(Serialize, Deserialize, ToSchema)]
+pub struct BacklogList {
+    /// The destinations.
+    pub items: Vec<Backlog>,
+    /// In the list for all tenants: the number of further destinations that are paused or have a backlog, if there are any.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub omitted: Option<u64>,
+    /// In a tenant's list: true if a route sends its events to a global destination. Otherwise missing.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_global_routes: bool,
 }
 
 /// Counts a tenant's deliveries and attempts over time.
@@ -87,22 +91,6 @@ async fn get_total_activity(
     get_activity(all, query).await
 }
 
-/// Returns the global destinations at which a tenant's events wait. Its health must be available while the parking store is
-/// not, and its backlogs then report the error.
-async fn global_backlogs(tenant: &Scoped) -> BTreeMap<String, Vec<String>> {
-    if tenant.scope.tenant_name().is_none() {
-        return BTreeMap::new();
-    }
-    let cache = tenant.backlogs();
-    let reading = tenant.with_delivery_host(|host| async move {
-        Ok(timeout(STORE_TIMEOUT, cache.read(&*host)).await)
-    });
-    match reading.await {
-        Ok(Ok(Ok(backlogs))) => tenant.scope.global_backlogs(&backlogs),
-        _ => BTreeMap::new(),
-    }
-}
-
 /// Returns the latest results at a tenant's sources and destinations, and the condition of the global destinations at which
 /// its events wait. Those are missing while the parking store cannot be read.
 #[utoipa::path(
@@ -111,17 +99,15 @@ async fn global_backlogs(tenant: &Scoped) -> BTreeMap<String, Vec<String>> {
 )]
 async fn get_health(tenant: Scoped) -> ApiResult<Response> {
     let tenant_clone = tenant.clone();
-    let global = global_backlogs(&tenant).await;
+    let backlogs = tenant.backlogs_within(STORE_TIMEOUT).await;
     let health = tenant.with_history(move |store, scope| {
-        let mut health = tenant_clone.control().health(store, scope)?;
-        (health.destinations).extend(activity::global_conditions(store, scope, global)?);
-        Ok(health)
+        (tenant_clone.control()).health(store, scope, backlogs.as_deref())
     });
     Ok(reply::json(StatusCode::OK, &health.await?))
 }
 
-/// Returns the latest results at the global destinations, and at up to 50 sources and 50 destinations of tenants that have
-/// failed within 24 hours and not succeeded since.
+/// Returns the latest results at the global destinations, at the destinations in the list of all backlogs, and at up to 50
+/// sources and 50 further destinations of tenants that have failed within 24 hours and not succeeded since.
 #[utoipa::path(get, path = "/health", tag = "status", responses((status = OK, description = "The results", body = Health)))]
 async fn get_overall_health(all: Scoped) -> ApiResult<Response> {
     get_health(all).await
@@ -139,20 +125,13 @@ async fn list_backlogs(tenant: Scoped) -> ApiResult<Response> {
         .with_delivery_host(|host| async move { Ok(cache.read(&*host).await?) })
         .await?;
     let mut names = scope.listed_destinations();
+    let mut omitted = 0;
     if let Some(tenant) = scope.tenant_name() {
         names.extend(Some(held_backlog(tenant)).filter(|name| backlog_statuses.contains_key(name)));
     } else {
-        let mut tenant_backlogs: Vec<_> = backlog_statuses
-            .iter()
-            .filter(|(name, _)| !scope.is_global(name))
-            .collect();
-        tenant_backlogs.sort_by_cached_key(|(_, status)| Reverse(status.events(None)));
-        names.extend(
-            tenant_backlogs
-                .into_iter()
-                .take(MAX_LISTED_ITEMS)
-                .map(|(name, _)| name.clone()),
-        );
+        let largest = scope.tenants_backlogs(&backlog_statuses);
+        omitted = largest.len().saturating_sub(MAX_LISTED_ITEMS) as u64;
+        names.extend(largest.into_iter().take(MAX_LISTED_ITEMS).cloned());
     }
     let to_backlog = |(name, members): (String, Vec<String>)| {
         let statuses = members.iter().filter_map(|name| backlog_statuses.get(name));
@@ -170,7 +149,13 @@ async fn list_backlogs(tenant: Scoped) -> ApiResult<Response> {
         .chain(scope.global_backlogs(&backlog_statuses))
         .map(to_backlog)
         .collect();
-    Ok(reply::json(StatusCode::OK, &BacklogList { items }))
+    let host = &tenant.control().host;
+    let list = BacklogList {
+        items,
+        omitted: (omitted > 0).then_some(omitted),
+        has_global_routes: (scope.tenant_name()).is_some_and(|name| host.has_global_routes(name)),
+    };
+    Ok(reply::json(StatusCode::OK, &list))
 }
 
 /// Lists the global destinations, and the 50 destinations of tenants that are paused or have the largest backlogs.

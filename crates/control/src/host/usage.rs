@@ -21,12 +21,64 @@ pub struct Usage {
     pub is_complete: bool,
 }
 
+/// A limit that is near or has been reached.
+pub struct LimitWarning {
+    /// Whether the limit has been reached.
+    pub is_reached: bool,
+    /// The limit and its usage.
+    pub message: String,
+    /// What happens to new events at the limit.
+    pub hint: String,
+}
+
+impl Usage {
+    /// Describes each limit that is near or has been reached.
+    pub fn warnings(&self) -> Vec<LimitWarning> {
+        let limits = [
+            (
+                self.backlog,
+                "waiting and parked events",
+                "new events are spilled if their source spills, and otherwise get 429",
+            ),
+            (
+                self.stored,
+                "stored data",
+                "new events get 429, except that a shared source spills them",
+            ),
+            (
+                self.spill,
+                "spilled events",
+                "events that would be spilled get 429",
+            ),
+            (
+                self.disk.unwrap_or_default(),
+                "disk space",
+                "new events get 429, unless they can be spilled to another disk",
+            ),
+        ];
+        let warnings = limits.into_iter().filter_map(|(usage, name, effect)| {
+            let percent = usage.percent();
+            let is_reached = percent >= 100;
+            (percent >= LimitUsage::WARNING_PERCENT).then(|| LimitWarning {
+                is_reached,
+                message: format!("{percent}% of the limit on {name} is used"),
+                hint: if is_reached {
+                    format!("until stored events are delivered or dropped, {effect}")
+                } else {
+                    format!("at the limit, {effect}")
+                },
+            })
+        });
+        warnings.collect()
+    }
+}
+
 /// The usage of one limit.
 #[derive(Debug, Clone, Copy, Default, Serialize, Deserialize, ToSchema)]
 pub struct LimitUsage {
     /// The amount in use.
     pub used: u64,
-    /// The amount from which new events get 429. Missing if there is no limit.
+    /// The amount from which new events get 429 or are spilled. Missing if there is no limit.
     pub limit: Option<u64>,
 }
 

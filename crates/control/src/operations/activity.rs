@@ -1,22 +1,21 @@
 //! The counts of deliveries and attempts over time, and the latest results at sources and destinations.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use hookgate_history::{self as history, Counts, Endpoint, EndpointHealth, HistoryStore};
+use hookgate_history::{self as history, Counts, Endpoint, EndpointHealth, HistoryStore, State};
 use hookgate_schema::api::Timestamp;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use super::Control;
 use super::events::{Gap, visible_gaps};
+use super::failures::{RECENT_FAILURE_MS, has_undelivered_events};
 use super::scope::TenantScope;
+use crate::host::delivery::BacklogStatus;
 use crate::problem::ApiResult;
 
 /// The maximum number of tenants' sources, destinations or backlogs in a list for all tenants.
 pub(crate) const MAX_LISTED_ITEMS: usize = 50;
-
-/// The time for which a failure keeps a source or a destination in the list for all tenants, in milliseconds.
-const RECENT_FAILURE_MS: u64 = 24 * 60 * 60 * 1000;
 
 /// The last 60 minutes, 24 hours or 7 days, in steps of a minute, an hour or four hours.
 #[derive(Clone, Copy, Default, Deserialize, ToSchema)]
@@ -67,7 +66,8 @@ pub struct LatestResults {
     pub tenant: Option<String>,
     /// A source's name, or a destination's full name.
     pub name: String,
-    /// Whether the latest delivery or attempt failed.
+    /// Whether the latest delivery or attempt failed. A destination is no longer failing once it has no backlog, and the
+    /// event that failed has been skipped or dropped.
     pub failing: bool,
     /// Whether the latest attempt left the circuit open at its worker, which then only sends probes.
     pub circuit_open: bool,
@@ -90,6 +90,9 @@ pub struct Health {
     pub sources: Vec<LatestResults>,
     /// The results of the destinations.
     pub destinations: Vec<LatestResults>,
+    /// In the results for all tenants: true if further sources or destinations may be failing. Otherwise missing.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_more: bool,
 }
 
 impl From<EndpointHealth> for LatestResults {
@@ -149,7 +152,7 @@ pub(crate) fn activity(
 
 /// Returns the condition of the global destinations in [`TenantScope::global_backlogs`]. Their latest results may be those
 /// of other tenants' events, so only a current failure is shown, without its event.
-pub(crate) fn global_conditions(
+fn global_conditions(
     store: &mut HistoryStore,
     scope: &TenantScope,
     groups: BTreeMap<String, Vec<String>>,
@@ -172,38 +175,93 @@ pub(crate) fn global_conditions(
     Ok(groups.into_iter().map(condition).collect())
 }
 
+/// Returns the results at the tenants' destinations that the list of all backlogs has, so that both lists describe them fully.
+fn results_with_backlogs(
+    store: &mut HistoryStore,
+    scope: &TenantScope,
+    backlogs: &BTreeMap<String, BacklogStatus>,
+) -> ApiResult<Vec<EndpointHealth>> {
+    let mut names = scope.tenants_backlogs(backlogs);
+    names.truncate(MAX_LISTED_ITEMS);
+    let owners: BTreeSet<_> = names.iter().filter_map(|it| scope.owner_of(it)).collect();
+    let mut results = Vec::new();
+    for owner in owners {
+        results.extend(store.health(Some(&owner), Endpoint::Destination)?);
+    }
+    results.retain(|found| names.contains(&&found.name));
+    Ok(results)
+}
+
+fn destination_results(
+    store: &mut HistoryStore,
+    found: EndpointHealth,
+    backlogs: Option<&BTreeMap<String, BacklogStatus>>,
+) -> ApiResult<LatestResults> {
+    let is_undelivered = |state: State| !state.is_final();
+    let failing = found.health.is_failing()
+        && has_undelivered_events(store, &found, backlogs, is_undelivered)?;
+    Ok(LatestResults {
+        failing,
+        circuit_open: failing && found.health.is_circuit_open,
+        ..found.into()
+    })
+}
+
 impl Control {
-    /// The history also has the results of objects that have since been deleted, which are left out.
-    pub fn health(&self, store: &mut HistoryStore, scope: &TenantScope) -> ApiResult<Health> {
+    /// The history also has the results of objects that have since been deleted, which are left out. `backlogs` is `None`
+    /// while the parking store cannot be read.
+    pub fn health(
+        &self,
+        store: &mut HistoryStore,
+        scope: &TenantScope,
+        backlogs: Option<&BTreeMap<String, BacklogStatus>>,
+    ) -> ApiResult<Health> {
         let mut sources = store.health(scope.tenant_name(), Endpoint::Source)?;
-        let mut destinations = store.health(scope.tenant_name(), Endpoint::Destination)?;
+        let mut listed = store.health(scope.tenant_name(), Endpoint::Destination)?;
         let listed_names = scope.listed_destinations();
         sources.retain(|source| {
             scope.has_source(&source.name) || scope.has_shared_source(&source.name)
         });
-        destinations.retain(|destination| listed_names.contains(&destination.name));
+        listed.retain(|destination| listed_names.contains(&destination.name));
+        let mut failed = Vec::new();
+        let mut has_more = false;
         if scope.tenant_name().is_none() {
+            if let Some(backlogs) = backlogs {
+                listed.extend(results_with_backlogs(store, scope, backlogs)?);
+            }
             let since = self.clock.wall_ms().saturating_sub(RECENT_FAILURE_MS);
+            let mut read_failing = |endpoint| -> ApiResult<_> {
+                let mut found = store.failing_endpoints(endpoint, since, MAX_LISTED_ITEMS + 1)?;
+                has_more |= found.len() > MAX_LISTED_ITEMS;
+                found.truncate(MAX_LISTED_ITEMS);
+                Ok(found)
+            };
             let owner =
                 |found: &EndpointHealth| self.scope(scope.actor.clone(), found.tenant.clone());
-            let failing_sources = store
-                .failing_endpoints(Endpoint::Source, since, MAX_LISTED_ITEMS)?
-                .into_iter();
             sources.extend(
-                failing_sources
+                (read_failing(Endpoint::Source)?.into_iter())
                     .filter(|found| owner(found).is_ok_and(|owner| owner.has_source(&found.name))),
             );
-            let failing_destinations = store
-                .failing_endpoints(Endpoint::Destination, since, MAX_LISTED_ITEMS)?
-                .into_iter();
-            destinations.extend(failing_destinations.filter(|found| {
-                owner(found).is_ok_and(|owner| owner.destinations.contains(&found.name))
-            }));
+            failed = read_failing(Endpoint::Destination)?;
+            failed.retain(|found| {
+                listed.iter().all(|other| other.name != found.name)
+                    && owner(found).is_ok_and(|owner| owner.destinations.contains(&found.name))
+            });
         }
-        let convert = |all: Vec<EndpointHealth>| all.into_iter().map(LatestResults::from).collect();
+        let mut destinations = Vec::new();
+        for found in listed {
+            destinations.push(destination_results(store, found, backlogs)?);
+        }
+        for found in failed {
+            let results = destination_results(store, found, backlogs)?;
+            destinations.extend(results.failing.then_some(results));
+        }
+        let global = backlogs.map(|all| scope.global_backlogs(all));
+        destinations.extend(global_conditions(store, scope, global.unwrap_or_default())?);
         Ok(Health {
-            sources: convert(sources),
-            destinations: convert(destinations),
+            sources: sources.into_iter().map(LatestResults::from).collect(),
+            destinations,
+            has_more,
         })
     }
 }

@@ -1,5 +1,6 @@
 //! Decides which of a tenant's events, attempts and destinations a token sees.
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -97,6 +98,16 @@ impl TenantScope {
             }
         }
         groups
+    }
+
+    /// Returns the names of the backlogs that belong to tenants, the largest first.
+    pub fn tenants_backlogs<'a>(
+        &self,
+        backlogs: &'a BTreeMap<String, BacklogStatus>,
+    ) -> Vec<&'a String> {
+        let mut names: Vec<_> = backlogs.keys().filter(|it| !self.is_global(it)).collect();
+        names.sort_by_cached_key(|name| Reverse(backlogs[*name].events(None)));
+        names
     }
 
     /// Returns the tenant that a destination belongs to, or `None` for a global one.

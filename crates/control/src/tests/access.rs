@@ -29,6 +29,8 @@ const ACCESS_RULES: &str = "
     get silent-sources v
     get tenants/{tenant}/recovery-problems vo
     get recovery-problems v
+    get tenants/{tenant}/problems vo
+    get problems v
     get tenants/{tenant}/accounts vo
     get tenants/{tenant}/accounts/{owner}/{source}/{account} vo
     put tenants/{tenant}/accounts/{owner}/{source}/{account}

@@ -160,6 +160,17 @@ impl RecoveryHost for TestHost {
 }
 
 #[async_trait::async_trait]
+impl ProblemHost for TestHost {
+    async fn problems(&self, _: ProblemRequest) -> ProblemList {
+        ProblemList::default()
+    }
+
+    fn has_global_routes(&self, _: &str) -> bool {
+        false
+    }
+}
+
+#[async_trait::async_trait]
 impl IngestHost for TestHost {
     fn silent_sources(&self, _: Option<&str>) -> Vec<SilentSource> {
         Vec::new()

@@ -24,6 +24,7 @@ use super::offload::run_blocking;
 use super::timing::Backoff;
 use super::{Gateway, MessageBuilder};
 use crate::outcome::Outcome;
+use crate::spill::by_source::SourceSpill;
 use crate::spill::{SpillEntry, SpillIndex, SpillStatus, key_digest};
 use crate::storage::StorageLedger;
 use crate::tenants::Source;
@@ -103,6 +104,11 @@ impl<B: Backend> Gateway<B> {
     /// Returns the size of the spill of each tenant that has one.
     pub fn spill_by_tenant(&self) -> HashMap<Name, u64> {
         self.spill.index.bytes_by_tenant()
+    }
+
+    /// Returns the spill of each source that has one, by its tenant and its name.
+    pub fn spill_by_source(&self) -> HashMap<(Name, Name), SourceSpill> {
+        self.spill.index.by_source()
     }
 
     /// Tries to queue an event of a source that spills. Returns `None` if it must be spilled.

@@ -77,13 +77,34 @@ impl Eq for Recovery {}
 /// A tenant, a source, and the id of a task. A source's old task may end after its new one has started.
 type Reporter = (Name, Name, u64);
 
+/// A problem with a source's recovery.
+#[derive(Debug, Clone)]
+pub struct RecoveryFinding {
+    /// The description. A second line starts with `hint:`.
+    pub message: String,
+    /// The number of missed events that have not been recovered, if it is known.
+    pub events: Option<u64>,
+    /// The time from which missed events may not have been found, in milliseconds since the Unix epoch.
+    pub since: Option<u64>,
+}
+
+impl From<String> for RecoveryFinding {
+    fn from(message: String) -> Self {
+        Self {
+            message,
+            events: None,
+            since: None,
+        }
+    }
+}
+
 /// The current problems of the sources that have `recover`.
 #[derive(Default)]
-pub struct RecoveryProblems(Mutex<BTreeMap<Reporter, Vec<String>>>);
+pub struct RecoveryProblems(Mutex<BTreeMap<Reporter, Vec<RecoveryFinding>>>);
 
 impl RecoveryProblems {
     /// Replaces the problems that a source's task reports.
-    pub fn set(&self, source: &Source, task: u64, problems: Vec<String>) {
+    pub fn set(&self, source: &Source, task: u64, problems: Vec<RecoveryFinding>) {
         let reporter = (source.tenant.clone(), source.name.clone(), task);
         let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         if problems.is_empty() {
@@ -93,8 +114,8 @@ impl RecoveryProblems {
         }
     }
 
-    /// Returns the tenant, the source and the message of each problem of one tenant or of all, by name.
-    pub fn list(&self, only: Option<&str>) -> Vec<(Name, Name, String)> {
+    /// Returns each problem of one tenant or of all, after its tenant and its source, by name.
+    pub fn list(&self, only: Option<&str>) -> Vec<(Name, Name, RecoveryFinding)> {
         let all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         all.iter()
             .filter(|((tenant, ..), _)| only.is_none_or(|only| tenant.as_str() == only))

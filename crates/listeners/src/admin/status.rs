@@ -1,8 +1,14 @@
-//! The response to `/status`: a summary of the sources, the queue and the worker.
+//! The response to `/status`: a summary of the problems, the sources, the queue and the worker.
 
+use std::collections::HashSet;
+use std::sync::Arc;
+
+use futures_util::future::BoxFuture;
 use hookgate_backend::Backend;
 use hookgate_backend::queue::Browse;
 use hookgate_backend::queue::consume::QueueId;
+use hookgate_control::{ProblemKind, ProblemList};
+use hookgate_ingest::pipeline::Gateway;
 use hookgate_ingest::spill::SpillStatus;
 use hookgate_ingest::tenants::Source;
 use hookgate_telemetry::OutcomeLabel;
@@ -10,6 +16,12 @@ use hookgate_worker::hosted::{WorkerInstance, WorkerStatus};
 use serde::{Deserialize, Serialize};
 
 use super::AdminHandler;
+
+/// The program that knows why events do not arrive.
+pub trait ProblemSource: Send + Sync {
+    /// Lists the problems of all tenants, as the management API does.
+    fn all_problems(&self) -> BoxFuture<'_, ProblemList>;
+}
 
 /// The state of one process. Counts start with the process.
 #[derive(Debug, Serialize, Deserialize)]
@@ -20,6 +32,9 @@ pub struct StatusReport {
     pub troubles: Vec<String>,
     /// The reason why the latest change to the configuration was rejected, if it was.
     pub refused_change: Option<String>,
+    /// Whatever keeps events from arriving.
+    #[serde(default)]
+    pub problems: ProblemList,
     /// The sources, in the order of their names.
     pub sources: Vec<SourceStatus>,
     /// The queue. `None` in the worker role, and until the depth of a remote queue has been read.
@@ -89,8 +104,66 @@ impl SourceStatus {
     }
 }
 
+impl QueueStatus {
+    /// Returns the latest reading, or `None` until the depth of a remote queue has been read.
+    pub fn of(gateway: &Gateway<impl Backend>) -> Option<Self> {
+        let queue_summary = gateway.backend.browse().and_then(Browse::summary);
+        let depth = queue_summary
+            .as_ref()
+            .map(|queue| [queue.visible, queue.in_flight]);
+        let [visible, in_flight] = depth.or_else(|| gateway.telemetry.last_queue_depth())?;
+        let state = queue_summary.map(|queue| (queue.oldest_seconds, queue.dead_letters));
+        let (oldest_seconds, dead_letters) = state
+            .or_else(|| gateway.telemetry.last_queue_state(QueueId::Events.name()))
+            .unzip();
+        Some(Self {
+            visible,
+            in_flight,
+            oldest_seconds,
+            dead_letters,
+            pressure: gateway.pressure.level().name().into(),
+        })
+    }
+}
+
+/// Shows a destination as active if nothing is left of its latest failure, such as after the event was skipped. The worker
+/// itself learns that only from the next attempt.
+fn clear_settled_failures(worker: &mut WorkerStatus, problems: &ProblemList) {
+    let is_unknown = |kind| kind == ProblemKind::Unreadable;
+    if !problems.omitted.is_empty() || problems.items.iter().any(|it| is_unknown(it.kind)) {
+        return;
+    }
+    let names = problems.items.iter().map(|it| it.destination.as_deref());
+    let affected: HashSet<_> = names.flatten().collect();
+    for to in &mut worker.destinations {
+        if to.state == "failing" && to.backlog.events == 0 && !affected.contains(&*to.name) {
+            (to.state, to.error) = ("active".into(), None);
+        }
+    }
+}
+
 impl<B: Backend> AdminHandler<B> {
-    pub(super) fn status(&self) -> StatusReport {
+    /// Adds the list of problems to `/status`.
+    #[must_use]
+    pub fn with_problems(self, problems: Arc<dyn ProblemSource>) -> Self {
+        Self {
+            problems: Some(problems),
+            ..self
+        }
+    }
+
+    /// Reads the stores, for [`Self::status`].
+    pub(super) async fn current_problems(&self) -> ProblemList {
+        if let Some(worker) = self.worker.get() {
+            worker.refresh_status().await;
+        }
+        match &self.problems {
+            Some(source) => source.all_problems().await,
+            None => ProblemList::default(),
+        }
+    }
+
+    pub(super) fn status(&self, problems: ProblemList) -> StatusReport {
         let mut sources: Vec<_> = self
             .gateway
             .tenants
@@ -99,38 +172,23 @@ impl<B: Backend> AdminHandler<B> {
             .map(|source| SourceStatus::from_source(source))
             .collect();
         sources.sort_unstable_by(|a, b| a.name.cmp(&b.name));
-        let (ready, problems) = self.health();
+        let (ready, troubles) = self.health();
+        let mut worker = self.worker.get().map(WorkerInstance::status);
+        let queue = QueueStatus::of(&self.gateway).filter(|_| self.is_gateway);
+        // The failed event may also be retried in the queue.
+        let is_queue_idle = queue.as_ref().is_some_and(|queue| queue.in_flight == 0);
+        if let Some(worker) = worker.as_mut().filter(|_| is_queue_idle) {
+            clear_settled_failures(worker, &problems);
+        }
         StatusReport {
             ready,
-            troubles: problems,
+            troubles,
             refused_change: self.readiness.reload_error().as_deref().cloned(),
+            problems,
             sources,
-            queue: self.queue_status().filter(|_| self.is_gateway),
+            queue,
             spill: self.gateway.spill_status(),
-            worker: self.worker.get().map(WorkerInstance::status),
+            worker,
         }
-    }
-
-    fn queue_status(&self) -> Option<QueueStatus> {
-        let queue_summary = self.gateway.backend.browse().and_then(Browse::summary);
-        let depth = queue_summary
-            .as_ref()
-            .map(|queue| [queue.visible, queue.in_flight]);
-        let [visible, in_flight] = depth.or_else(|| self.gateway.telemetry.last_queue_depth())?;
-        let state = queue_summary.map(|queue| (queue.oldest_seconds, queue.dead_letters));
-        let (oldest_seconds, dead_letters) = state
-            .or_else(|| {
-                self.gateway
-                    .telemetry
-                    .last_queue_state(QueueId::Events.name())
-            })
-            .unzip();
-        Some(QueueStatus {
-            visible,
-            in_flight,
-            oldest_seconds,
-            dead_letters,
-            pressure: self.gateway.pressure.level().name().into(),
-        })
     }
 }

@@ -4,6 +4,7 @@ mod delivery;
 mod ingest;
 mod parked;
 mod plugins;
+mod problems;
 mod recovery;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
@@ -40,6 +41,7 @@ use plugins::TenantPlugins;
 use super::providers;
 use crate::ActiveConfig;
 use crate::backends::Backends;
+use crate::problems::ProblemFinder;
 
 /// One version of the configuration, with the built-in plugins that tenants have needed since.
 pub(super) struct TenantContext {
@@ -66,7 +68,8 @@ pub(super) struct TenantHost {
     /// Each tenant's latest quota. It outlasts the sources, so that deleting them does not refill it.
     quotas: Mutex<HashMap<Name, Arc<TenantQuota>>>,
     /// The names of the shared sources of the API's tenants.
-    shared_sources: ArcSwap<BTreeSet<String>>,
+    shared_sources: Arc<ArcSwap<BTreeSet<String>>>,
+    problems: Arc<ProblemFinder>,
     /// The tenants that are moving to another queue, with the times of their switches.
     pub moves: Mutex<HashMap<String, u64>>,
 }
@@ -101,6 +104,7 @@ impl TenantHost {
         gateway: &Arc<Gateway<Backends>>,
         worker: &WorkerSlot,
         remote_parking: Option<ParkingHandle>,
+        problems: Arc<ProblemFinder>,
     ) -> Self {
         Self {
             context: ArcSwap::from_pointee(TenantContext::new(
@@ -117,7 +121,8 @@ impl TenantHost {
             listener_url: OnceLock::new(),
             api_listener_url: OnceLock::new(),
             quotas: Mutex::default(),
-            shared_sources: ArcSwap::default(),
+            shared_sources: Arc::clone(&problems.tenants.shared_sources),
+            problems,
             moves: Mutex::default(),
         }
     }
@@ -426,6 +431,7 @@ impl Host for TenantHost {
         let loaded = &plugins.context.active.loaded;
         let mut tenant = self.parse_tenant(loaded, &config);
         let settings = std::mem::take(&mut tenant.sources);
+        self.problems.tenants.set(&config, state);
         if let Some((recorder, api)) = self.recorder().zip(loaded.settings.api.as_ref()) {
             let retention = history_retention.or(api.default_history_retention());
             let tenant_exists = state.is_some_and(|state| !state.is_deleted());

@@ -233,7 +233,9 @@ impl<'a> ProviderApi<'a> {
             sleep_until(self.next_at).await;
             self.next_at = Instant::now() + self.settings.request_interval;
             let request = self.request(method, target, run.now() / 1000)?;
+            run.set_awaits_response(true);
             let response = timeout(TIMEOUT, self.exchange(request)).await;
+            run.set_awaits_response(!matches!(response, Ok(Ok(_))));
             let error = match response
                 .unwrap_or_else(|_| Err("the provider did not respond in time".into()))
             {

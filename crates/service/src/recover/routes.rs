@@ -6,12 +6,13 @@ use std::sync::Arc;
 use arc_swap::ArcSwap;
 use hookgate_control::Follower;
 use hookgate_delivery::pattern::matches_pattern;
-use hookgate_engine::routing::route::{LIST_SEPARATOR, Route};
+use hookgate_engine::routing::route::Route;
 use hookgate_ingest::tenants::{Source, Tenants};
 use hookgate_schema::Patterns;
 
 use super::subscription::Subscription;
 use crate::ActiveConfig;
+use crate::problems::routes::written_route;
 
 /// The maximum number of missing types that are stored and shown.
 const MAX_MISSING_TYPES: usize = 20;
@@ -29,13 +30,8 @@ fn typed_route(
     [source, kind]: [&Option<Patterns>; 2],
     to: Option<&Vec<String>>,
 ) -> Option<Route> {
-    let join = |patterns: &Patterns| patterns.as_slice().join(&LIST_SEPARATOR.to_string());
-    Some(Route {
-        kind: kind.as_ref().map(join)?,
-        to: to.filter(|names| !names.is_empty())?.clone(),
-        source: source.as_ref().map_or_else(|| "*".into(), join),
-        tenant: tenant.to_owned(),
-    })
+    let route = written_route(tenant, [source, kind], to);
+    (kind.is_some() && !route.to.is_empty()).then_some(route)
 }
 
 /// Returns whether a route gets events from a source's URL, for its owner or for a tenant with accounts at it.

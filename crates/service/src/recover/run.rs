@@ -1,6 +1,6 @@
 //! The operations of a recovery run, which adapters use to look up claims, queue fetched events, wait and report progress.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, UNIX_EPOCH};
 
 use bytes::Bytes;
@@ -23,6 +23,9 @@ const MAX_TRIES: u32 = 5;
 
 /// The length of a gap that is not reported, so that a request for exactly the provider's window succeeds.
 const GAP_TOLERANCE_MS: u64 = 60_000;
+
+/// The time without a response from which a run counts as failing. Its timeouts and retries take several minutes.
+const STALLED_AFTER: Duration = Duration::from_secs(10);
 
 /// The reason why a run has stopped. The text is shown to the source's tenant.
 #[derive(Debug, Clone, thiserror::Error)]
@@ -56,6 +59,8 @@ pub(super) struct Run<'a> {
     /// Explains why the start of the wanted period cannot be searched.
     gap: Option<String>,
     counts: Mutex<RecoveryCounts>,
+    /// The time since which a request has had no usable response, if one is pending.
+    unanswered_since: Mutex<Option<Instant>>,
 }
 
 /// Returns the earliest time that a run can search, and the reason for that.
@@ -106,6 +111,7 @@ impl<'a> Run<'a> {
             only_counts: stored.dry_run,
             is_requested,
             counts: Mutex::default(),
+            unanswered_since: Mutex::default(),
         }
     }
 
@@ -119,6 +125,21 @@ impl<'a> Run<'a> {
 
     pub fn counts(&self) -> RecoveryCounts {
         *self.counts.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn unanswered_since(&self) -> MutexGuard<'_, Option<Instant>> {
+        (self.unanswered_since.lock()).unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Records that the run has begun or ceased to wait for the provider. Repeating a request continues the wait.
+    pub fn set_awaits_response(&self, is_waiting: bool) {
+        let mut since = self.unanswered_since();
+        *since = is_waiting.then(|| since.unwrap_or_else(Instant::now));
+    }
+
+    /// Returns whether the provider has left a request without a response for too long.
+    pub fn is_stalled(&self) -> bool {
+        (*self.unanswered_since()).is_some_and(|since| since.elapsed() >= STALLED_AFTER)
     }
 
     /// Describes the events that no later run can recover.

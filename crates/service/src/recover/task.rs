@@ -6,7 +6,7 @@ use std::time::Duration;
 use hookgate_control::{RecoveryRun, RecoveryStatus, Timestamp, WebhookComparison};
 use hookgate_delivery::parking::ParkingError;
 use hookgate_ingest::pipeline::Gateway;
-use hookgate_ingest::tenants::{ProviderWebhook, Recovery, Source};
+use hookgate_ingest::tenants::{ProviderWebhook, Recovery, RecoveryFinding, Source};
 use hookgate_process::clock::millis;
 use hookgate_process::outage::OutageLog;
 use hookgate_settings::settings::FetchSettings;
@@ -40,6 +40,14 @@ const MAX_PAUSE: Duration = Duration::from_mins(1);
 
 const STORE_PROBLEM: &str = "nothing is recovered until the parking store can be used";
 
+/// The error of a run that is still in progress.
+const STALLED_PROBLEM: &str = "the provider is not responding, so the run has not finished";
+
+/// The age from which an unfinished scheduled run is a problem, in milliseconds. Rate limits can delay one for hours.
+const OVERDUE_AFTER_MS: u64 = 15 * 60_000;
+
+const OVERDUE_PROBLEM: &str = "the scheduled run has not finished within 15 minutes";
+
 /// What a run has learned from the provider. Either part can fail without the other.
 struct Findings {
     searched: Result<Searched, RecoveryError>,
@@ -57,6 +65,22 @@ pub(super) struct SourceTask {
     routes: RouteReader,
     /// Identifies the task in the lease.
     id: u64,
+}
+
+/// Returns the problem of the current or latest scheduled run, if it has one.
+fn run_problem(status: &RecoveryStatus, now: u64) -> Option<RecoveryFinding> {
+    let run = status.scheduled.as_ref()?;
+    let is_overdue = run.finished_at.is_none() && run.created_at.0 + OVERDUE_AFTER_MS <= now;
+    let overdue = || is_overdue.then(|| OVERDUE_PROBLEM.to_owned());
+    let counts = run.counts;
+    let missing = counts
+        .undelivered
+        .saturating_sub(counts.known + counts.recovered);
+    Some(RecoveryFinding {
+        message: run.error.clone().or_else(overdue)?,
+        events: (missing > 0).then_some(missing),
+        since: status.checked_until.or(status.enabled_at).map(|at| at.0),
+    })
 }
 
 /// Joins two problems. Only the second may have a hint, which must come last.
@@ -101,18 +125,21 @@ impl SourceTask {
 
     /// Publishes the source's problems, whichever gateway has found them.
     fn report(&self, status: &RecoveryStatus) {
-        let error = status.scheduled.as_ref().and_then(|run| run.error.clone());
+        let has_error = status.scheduled.iter().any(|run| run.error.is_some());
         let comparison = status.comparison.clone().unwrap_or_default();
         let Self {
             gateway, source, ..
         } = self;
         gateway
             .telemetry
-            .set_recovery_failing(&source.metrics, error.is_some());
+            .set_recovery_failing(&source.metrics, has_error);
         gateway
             .telemetry
             .set_missing_types(&source.metrics, comparison.missing_types.len());
-        let problems = error.into_iter().chain(comparison.missing_types_warning());
+        let missing_types = comparison.missing_types_warning().map(Into::into);
+        let problems = run_problem(status, self.now())
+            .into_iter()
+            .chain(missing_types);
         gateway
             .recovery_problems
             .set(source, self.id, problems.collect());
@@ -127,7 +154,7 @@ impl SourceTask {
             .set_recovery_failing(&source.metrics, true);
         gateway
             .recovery_problems
-            .set(source, self.id, vec![STORE_PROBLEM.into()]);
+            .set(source, self.id, vec![STORE_PROBLEM.to_owned().into()]);
     }
 
     async fn update<T>(
@@ -293,7 +320,13 @@ impl SourceTask {
         loop {
             sleep(LEASE_RENEWAL_INTERVAL).await;
             let renewal = self.update(|state| {
-                self.leased_run_mut(state, run)?.counts = run.counts();
+                let stored = self.leased_run_mut(state, run)?;
+                stored.counts = run.counts();
+                if run.is_stalled() {
+                    stored.error.get_or_insert_with(|| STALLED_PROBLEM.into());
+                } else {
+                    stored.error.take_if(|error| error == STALLED_PROBLEM);
+                }
                 state.lease = Some((self.id, self.now() + LEASE_MS));
                 Some(())
             });

@@ -39,7 +39,7 @@ impl LimitState {
         } else if percent >= LimitUsage::WARNING_PERCENT
             && !std::mem::replace(&mut self.is_near, true)
         {
-            tracing::warn!(target: target::MONITOR, tenant, limit, percent, "a tenant is near a limit, at which its new events get 429");
+            tracing::warn!(target: target::MONITOR, tenant, limit, percent, "a tenant is near a limit, at which its new events get 429 or are spilled");
         }
     }
 

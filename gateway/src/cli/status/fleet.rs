@@ -5,15 +5,14 @@ use std::io::{self, Write};
 use std::time::{Duration, Instant};
 
 use hookgate_control::{
-    Activity, ActivityCounts, Backlog, Health, LatestResults, ParkedPage, QueueStatus, Tenant,
-    Timestamp,
+    Activity, ActivityCounts, Backlog, Health, LatestResults, ParkedPage, ProblemList, QueueStatus,
+    Tenant, Timestamp,
 };
 use hookgate_message::escape;
-use hookgate_process::clock::{Clock as _, SystemClock};
 use http::StatusCode;
 use serde::{Deserialize, Serialize};
 
-use super::{MAX_ROWS, format_seconds, print_parked, print_table};
+use super::{MAX_ROWS, format_seconds, print_parked, print_table, problems, seconds_since};
 use crate::cli::admin_client::{AdminClientError, Result};
 use crate::cli::api::{ApiClient, with_query};
 use crate::cli::table;
@@ -36,6 +35,7 @@ struct List<T> {
 pub(super) struct FleetStatus {
     /// The reasons why parts of the status are missing.
     troubles: Vec<String>,
+    problems: ProblemList,
     /// Whether the healthy sources and destinations of tenants are listed too.
     is_complete: bool,
     last_hour: Option<ActivityCounts>,
@@ -73,10 +73,6 @@ struct ParkedCounts {
     oldest_seconds: u64,
     /// False if there are more keys than were counted.
     is_complete: bool,
-}
-
-fn seconds_since(time: Timestamp) -> u64 {
-    SystemClock.wall_ms().saturating_sub(time.0) / 1000
 }
 
 fn format_time_ago(time: Option<Timestamp>) -> String {
@@ -152,6 +148,8 @@ impl DestinationState {
 impl FleetStatus {
     pub fn read(api: &ApiClient, tenant: Option<&str>) -> Result<Self> {
         let mut status = Self::default();
+        let problems = api.read(&api.tenant_scoped_path(tenant, "problems")?);
+        status.problems = status.ignore_unavailable(problems)?.unwrap_or_default();
         status.read_endpoints(api, tenant)?;
         let activity = status.ignore_unavailable(
             api.read::<Activity>(&api.tenant_scoped_path(tenant, "activity")?),
@@ -260,15 +258,6 @@ impl FleetStatus {
         Ok(())
     }
 
-    fn print_problems(&self, out: &mut dyn Write) -> io::Result<()> {
-        let disk_problems = self
-            .queue
-            .iter()
-            .filter_map(|queue| queue.disk_problem.as_ref());
-        (self.troubles.iter().chain(disk_problems))
-            .try_for_each(|problem| writeln!(out, "problem: {}", escape::lines(problem)))
-    }
-
     fn print_partial_list_note(&self, out: &mut dyn Write) -> io::Result<()> {
         if self.is_complete {
             Ok(())
@@ -282,7 +271,7 @@ impl FleetStatus {
     }
 
     pub fn print_all_destinations(&self, out: &mut dyn Write) -> io::Result<()> {
-        self.print_problems(out)?;
+        problems::print(&self.troubles, &self.problems, out)?;
         let rows: Vec<_> = self
             .destinations
             .iter()
@@ -293,7 +282,7 @@ impl FleetStatus {
     }
 
     pub fn print(&self, out: &mut dyn Write) -> io::Result<()> {
-        self.print_problems(out)?;
+        problems::print(&self.troubles, &self.problems, out)?;
         if let Some(ActivityCounts {
             accepted,
             duplicate,

@@ -1,5 +1,7 @@
 //! Tests the worker's commands and admin endpoints in the `hookgate` program.
 
+mod problems;
+
 use hookgate_backends::postgres::Postgres;
 use hookgate_tests::assert::assert_contains;
 use hookgate_tests::worker;

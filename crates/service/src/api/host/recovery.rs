@@ -48,10 +48,10 @@ impl RecoveryHost for TenantHost {
         gateway
             .iter()
             .flat_map(|gateway| gateway.recovery_problems.list(tenant))
-            .map(|(tenant, name, message)| RecoveryProblem {
+            .map(|(tenant, name, found)| RecoveryProblem {
                 tenant: tenant.to_string(),
                 name: name.to_string(),
-                message,
+                message: found.message,
             })
             .collect()
     }
