@@ -157,6 +157,16 @@ fn update<T: Default>(map: &mut BTreeMap<String, T>, name: &str, change: impl Fn
     }
 }
 
+impl EventRecord {
+    /// The entry of [`Self::fields`] that marks a test event. It says nothing about whether its source accepts the provider's.
+    pub const TEST_FIELD: (&str, &str) = ("test", "true");
+
+    /// Returns whether an event with these fields is a test event.
+    pub fn is_test(fields: &[(String, String)]) -> bool {
+        fields.iter().any(|(name, _)| name == Self::TEST_FIELD.0)
+    }
+}
+
 impl Tally {
     /// Counts a delivery that was accepted or was a duplicate.
     pub fn count_received(&mut self, (tenant, source): (&str, &str), measure: u32, at: u64) {
@@ -199,7 +209,13 @@ impl Tally {
                     .attribute(attribute::SOURCE)
                     .unwrap_or_default();
                 if let Some(source) = source.trim_start_matches('/').split_once('/') {
-                    self.count_received(source, measure::ACCEPTED, event.queued_at);
+                    if EventRecord::is_test(&event.fields) {
+                        update(&mut self.0, source.0, |tally| {
+                            tally.count(event.queued_at, measure::ACCEPTED);
+                        });
+                    } else {
+                        self.count_received(source, measure::ACCEPTED, event.queued_at);
+                    }
                     self.record_account(source, event);
                 }
             }

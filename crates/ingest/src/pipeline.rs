@@ -53,6 +53,7 @@ use arc_swap::ArcSwap;
 use hookgate_backend::Backend;
 use hookgate_backend::delivery::{Delivery, MAX_MESSAGE};
 use hookgate_backend::queue::Browse;
+use hookgate_history::EventRecord;
 use hookgate_payloads::PayloadStore;
 use hookgate_plugin_host::SourceSetup;
 use hookgate_process::clock::SharedClock;
@@ -318,10 +319,14 @@ impl<B: Backend> Gateway<B> {
         };
 
         // 4. Claim and queue the event, or spill it.
-        let pending = match identify_result {
+        let mut pending = match identify_result {
             Ok(pending) => pending,
             Err(outcome) => return outcome,
         };
+        if substitute.is_some() {
+            let (name, value) = EventRecord::TEST_FIELD;
+            pending.search_fields.push((name.into(), value.into()));
+        }
         let binding = pending.binding_label();
         let outcome = match signature {
             Some(signature) => Box::pin(self.queue_unless_reused(source, pending, signature)).await,

@@ -179,8 +179,7 @@ impl<B: Backend> Acceptor<B> {
                 drop(pending);
                 let outcome = wait_for_leader(other, deadline).await;
                 if matches!(outcome, Outcome::Duplicate(_)) {
-                    self.log
-                        .record_duplicate(event.names(&source), delivery, &event.id);
+                    self.log.record_duplicate(&source, delivery, &event);
                 }
                 return guard.publish(outcome);
             }

@@ -91,6 +91,7 @@ pub(super) struct EventLabel {
     /// The `ce-id`, if the history needs it.
     pub(super) id: String,
     pub(super) recipient: Option<Recipient>,
+    pub(super) is_test: bool,
 }
 
 impl EventLabel {

@@ -1,7 +1,7 @@
 //! Records accepted events and duplicates in the history. Rejections are recorded by the reject log.
 
 use bytes::Bytes;
-use hookgate_backend::delivery::{Delivery, Message, Name, Verification, redact};
+use hookgate_backend::delivery::{Delivery, Message, Verification, redact};
 use hookgate_history::{DeliveryRecord, EventRecord};
 use hookgate_net::body::multipart;
 use hookgate_plugin_host::json::{self, JsonValue};
@@ -73,22 +73,22 @@ impl DeliveryLog {
         }
     }
 
-    /// Records a delivery of an event that was accepted earlier. `id` is the event's `ce-id`.
-    pub(super) fn record_duplicate(
-        &self,
-        (tenant, source): (&Name, &Name),
-        delivery: Uuid,
-        id: &str,
-    ) {
-        if self
-            .history
-            .should_sample_duplicate((tenant.as_str(), source.as_str()), id)
-        {
+    /// Records a delivery of an event that was accepted earlier.
+    pub(super) fn record_duplicate(&self, source: &Source, delivery: Uuid, event: &EventLabel) {
+        let (tenant, source) = event.names(source);
+        let id = &event.id;
+        // Sampling also counts the duplicate as a success of the source, which a test event is not.
+        let should_record = if event.is_test {
+            self.history.is_enabled()
+        } else {
+            (self.history).should_sample_duplicate((tenant.as_str(), source.as_str()), id)
+        };
+        if should_record {
             let source = format!("{tenant}/{source}");
             self.history.record_delivery(DeliveryRecord {
                 delivery,
                 source,
-                id: id.to_owned(),
+                id: id.clone(),
                 rejection: serde_json::json!({ "sender": LogContext::current_sender() })
                     .to_string()
                     .into(),
@@ -112,6 +112,7 @@ impl DeliveryLog {
                 String::new()
             },
             recipient: pending.recipient.clone(),
+            is_test: EventRecord::is_test(&pending.search_fields),
         }
     }
 }

@@ -375,11 +375,8 @@ impl Identifier {
         }
         // A spilled delivery may have been queued by its own first attempt, or by another gateway.
         if !pending.flags.spilled || claim.response.as_ref() != Some(&pending.response) {
-            self.log.record_duplicate(
-                pending.names(),
-                pending.delivery.id,
-                pending.key.public_id(),
-            );
+            let event = self.log.label(pending);
+            (self.log).record_duplicate(&pending.source, pending.delivery.id, &event);
         }
         Outcome::Duplicate(claim.response.unwrap_or_else(|| pending.response.clone()))
     }

@@ -120,7 +120,7 @@ impl DeliveryLog {
             );
             self.rejects.record_without_body(reject);
         } else if matches!(outcome, Outcome::Duplicate(_)) {
-            self.record_duplicate(event.names(source), arrival.0, &event.id);
+            self.record_duplicate(source, arrival.0, &event);
         }
         outcome
     }
