@@ -82,7 +82,7 @@ fn access_rule(method: &Method, route: &str) -> Option<Rule> {
                 "tenants" | "tokens" | "audit" | "encryption-keys" | "plugins" | "events"
                 | "rejections" | "parked" | "activity" | "health" | "backlogs" | "queue"
                 | "timelines" | "gaps" | "replays" | "claims" | "unbound-accounts"
-                | "silent-sources" | "recovery-problems",
+                | "silent-sources" | "recovery-problems" | "problems",
             ]
             | ["replays", "{replay}"]
             | ["parked", "audit"]
@@ -115,7 +115,7 @@ fn tenant_rule(method: &str, segments: &[&str]) -> Option<Rule> {
                 "limits" | "events" | "rejections" | "replays" | "parked" | "sources"
                 | "destinations" | "routes" | "routing" | "activity" | "health" | "backlogs"
                 | "usage" | "timelines" | "gaps" | "accounts" | "silent-sources"
-                | "recovery-problems",
+                | "recovery-problems" | "problems",
             ]
             | ["sources" | "destinations" | "routes", "{name}"]
             | ["accounts", "{owner}", "{source}", "{account}"]

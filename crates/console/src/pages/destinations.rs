@@ -15,6 +15,7 @@ use serde_json::json;
 use super::overview::problems;
 use super::{event, setup};
 use crate::client::{Problem, Result};
+use crate::message::Message;
 use crate::model::TenantObject;
 use crate::view::components::{action_button, badge, empty_state, notice, table};
 use crate::view::format::{number, time_ago};
@@ -271,7 +272,8 @@ fn render_target(settings: &DestinationSettings) -> Markup {
     }
 }
 
-async fn details_page(visit: &Visit, message: Markup) -> Result<Reply> {
+pub(crate) async fn show(visit: Arc<Visit>) -> Result<Reply> {
+    let visit = &*visit;
     let path = format!("/destinations/{}", encode_path_segment(&visit.object));
     // The API does not show the settings of a global destination.
     let (object, name) = match &visit.tenant {
@@ -319,7 +321,7 @@ async fn details_page(visit: &Visit, message: Markup) -> Result<Reply> {
         }
         (failure.unwrap_or_default())
     };
-    let body = html! { (message) div data-refresh="2" { (live) } };
+    let body = html! { div data-refresh="2" { (live) } };
     let url = visit.link(&path);
     let destination_filter = [("destination", &visit.object)];
     let can_test = object
@@ -336,10 +338,6 @@ async fn details_page(visit: &Visit, message: Markup) -> Result<Reply> {
     Page::new(name, body).with_actions(actions).into()
 }
 
-pub(crate) async fn show(visit: Arc<Visit>) -> Result<Reply> {
-    details_page(&visit, Markup::default()).await
-}
-
 pub(crate) async fn change(visit: Arc<Visit>) -> Result<Reply> {
     let path = format!("/destinations/{}", encode_path_segment(&visit.object));
     match visit.fields.get("action") {
@@ -347,24 +345,18 @@ pub(crate) async fn change(visit: Arc<Visit>) -> Result<Reply> {
             visit
                 .post::<IgnoredAny>(&format!("{path}/{action}"), &json!({}))
                 .await?;
-            Ok(Reply::Redirect(visit.link(&path)))
+            let state = if action == "pause" { "paused" } else { "resumed" };
+            Ok(Reply::Result(visit.link(&path), Message::done(&format!("the destination has been {state}"))))
         }
         Some("test") => {
             let result: TestResult = visit.post(&format!("{path}/test"), &json!({})).await?;
             let message = if result.delivered {
-                notice(
-                    "good",
-                    &format!("the test event was delivered in {} ms", result.latency_ms),
-                    None,
-                )
+                Message::done(&format!("the test event was delivered in {} ms", result.latency_ms))
             } else {
-                notice(
-                    "bad",
-                    &format!("the test failed: {}", result.error.unwrap_or_default()),
-                    result.hint.as_deref(),
-                )
+                let text = format!("the test failed: {}", result.error.unwrap_or_default());
+                Message::new("bad", &text, result.hint.as_deref())
             };
-            details_page(&visit, message).await
+            Ok(Reply::Result(visit.link(&path), message))
         }
         _ => Err(Problem::not_found("action")),
     }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use axum::http::StatusCode;
-use hookgate_control::{Event, ManagedBy, RejectedDelivery, TestDelivery};
+use hookgate_control::{Event, Health, ManagedBy, RejectedDelivery, TestDelivery};
 use hookgate_schema::SourceSettings;
 use hookgate_schema::api::Secret;
 use maud::{Markup, html};
@@ -36,13 +36,16 @@ fn secret_state(values: &[Secret]) -> Markup {
     }
 }
 
-/// Shows the latest events, and the rejections since then.
+/// Shows the latest events, and the rejections since the provider's latest accepted delivery.
 async fn render_recent_deliveries(visit: &Visit) -> Result<Markup> {
     let query = [("source", visit.object.as_str()), ("limit", "5")];
     let accepted_events: List<Event> = visit.get(&with_query("/events", &query)).await?;
     let mut rejected: List<RejectedDelivery> =
         visit.get(&with_query("/rejections", &query)).await?;
-    let last_accepted_at = accepted_events.items.first().map(|event| event.received_at);
+    // Unlike the events, the health leaves out test events, which do not show that the secret is right.
+    let health: Health = visit.get("/health").await?;
+    let results = health.sources.iter().find(|it| it.name == visit.object);
+    let last_accepted_at = results.and_then(|results| results.succeeded_at);
     rejected
         .items
         .retain(|rejection| Some(rejection.received_at) > last_accepted_at);

@@ -11,16 +11,16 @@ use crate::visit::{Visit, with_query};
 
 /// Shows a state, in a colour that depends on its name.
 pub(crate) fn badge(state: &str) -> Markup {
-    let tone =
-        match state {
-            "delivered" | "replayed" | "completed" | "healthy" | "active" | "accepting"
-            | "matched" => "good",
-            "parked" | "failed" | "failing" | "rejected" | "rejecting" | "replay-failed"
-            | "full" => "bad",
-            "waiting" | "paused" | "retrying" | "running" | "selecting" | "limited"
-            | "rate-limited" | "silent" | "incomplete" => "warn",
-            _ => "plain",
-        };
+    let tone = match state {
+        "delivered" | "replayed" | "completed" | "healthy" | "active" | "accepting" | "matched" => {
+            "good"
+        }
+        "parked" | "failed" | "failing" | "rejected" | "rejecting" | "replay-failed" | "full"
+        | "unavailable" | "no route" => "bad",
+        "waiting" | "paused" | "retrying" | "running" | "selecting" | "limited"
+        | "rate-limited" | "silent" | "incomplete" | "delayed" | "spilling" => "warn",
+        _ => "plain",
+    };
     html! { span class={ "badge " (tone) } { (state) } }
 }
 
