@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use axum::http::Uri;
+use axum::http::{StatusCode, Uri};
 use hookgate_config::problem::KeyPath;
 use hookgate_config::secret::SecretRef;
 use hookgate_net::address::{ip_literal, is_local_host, is_public};
@@ -10,10 +10,15 @@ use hookgate_schema::api::{Access, ApiValue, Secret};
 use hookgate_schema::{DestinationSettings, RouteSettings, SourceSettings};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use serde_json::Value;
 
 use crate::model::document::TenantDocument;
-use crate::model::{changed_fields, with_fields};
-use crate::problem::{ApiError, ApiResult};
+use crate::model::{changed_fields, to_json, with_fields};
+use crate::problem::{ApiError, ApiResult, Finding};
+
+/// The field with a destination's signing secrets. They are never sent, unlike a token or a password, which another path
+/// on a shared host could reveal to somebody else.
+const SIGNING_SECRETS: &str = "secrets";
 
 /// The settings of a named object that belongs to a tenant.
 pub(crate) trait TenantObject:
@@ -202,9 +207,29 @@ impl TenantObject for DestinationSettings {
     }
 
     fn unmask_credentials(&mut self, stored: Option<&Self>) -> ApiResult<()> {
-        let message = "`***` keeps a stored value only if the field and the destination's addresses are unchanged\nhint: send the whole value";
-        self.unmask_credentials(stored.cloned().unwrap_or_default())
-            .map_err(|field| ApiError::invalid(&field, message))
+        let stored = stored.cloned().unwrap_or_default();
+        let request = to_json(self);
+        let Err(first_field) = self.unmask_credentials(stored.clone()) else {
+            return Ok(());
+        };
+        let finding = |field| {
+            Finding {
+            field,
+            message: "`***` keeps a stored value only if the field and the destination's addresses are unchanged".into(),
+            hint: Some("send the whole value".into()),
+        }
+        };
+        let mut findings = vec![finding(first_field.clone())];
+        // If each placeholder has a stored value, the reason is a changed address, which concerns all of them and the secrets.
+        if !self.has_masked_credentials() {
+            let mut fields = changed_values(&request, &to_json(self), &[]);
+            fields.retain(|field| {
+                *field != first_field && self.urls().iter().all(|(url, _)| url != field)
+            });
+            findings.extend(fields.into_iter().map(finding));
+            findings.extend(secrets_to_resend(self, &stored));
+        }
+        reject_fields(findings)
     }
 
     /// A destination without a route gets one for all events.
@@ -287,6 +312,55 @@ impl TenantObject for RouteSettings {
     fn destinations(&self) -> &[String] {
         self.destinations()
     }
+}
+
+/// Fails with all findings, if there are any.
+pub(super) fn reject_fields(findings: Vec<Finding>) -> ApiResult<()> {
+    if findings.is_empty() {
+        return Ok(());
+    }
+    Err(ApiError::Rejected(
+        StatusCode::UNPROCESSABLE_ENTITY,
+        findings,
+    ))
+}
+
+/// Returns the paths of the values below `path` that differ in `after`.
+fn changed_values(before: &Value, after: &Value, path: &[&str]) -> Vec<String> {
+    match before {
+        Value::Object(fields) => fields
+            .iter()
+            .flat_map(|(name, value)| {
+                changed_values(value, &after[name], &[path, &[name.as_str()]].concat())
+            })
+            .collect(),
+        _ => Vec::from_iter((before != after).then(|| path.join("."))),
+    }
+}
+
+/// Returns an error for each field of `object` whose stored secret would be sent to another address than in `before`.
+pub(super) fn secrets_to_resend<T: TenantObject>(object: &T, before: &T) -> Vec<Finding> {
+    if object.addresses() == before.addresses() {
+        return Vec::new();
+    }
+    let keeps_origin = object.keeps_origin_of(before);
+    let mut object = object.clone();
+    let mut fields = object.secret_fields();
+    fields.retain(|(field, secret)| {
+        // A source's `secrets` are never sent either.
+        let may_move = (keeps_origin && field == SIGNING_SECRETS) || field.starts_with("secrets.");
+        secret.id().is_some() && !may_move
+    });
+    fields.dedup_by(|a, b| a.0 == b.0);
+    let finding = |(field, _)| Finding {
+        field,
+        message: format!(
+            "a URL or a broker has changed, so the {}'s secrets must be sent again",
+            T::NOUN
+        ),
+        hint: None,
+    };
+    fields.into_iter().map(finding).collect()
 }
 
 /// Returns whether a destination's addresses change only in the path or the query of `url`, so that it may keep its signing

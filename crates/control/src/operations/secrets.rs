@@ -6,7 +6,7 @@ use hookgate_schema::api::{Secret, Timestamp};
 use serde::Deserialize;
 use utoipa::ToSchema;
 
-use super::restrictions::TenantObject;
+use super::restrictions::{TenantObject, reject_fields, secrets_to_resend};
 use crate::keys::random_hex;
 use crate::model::document::SecretValues;
 use crate::problem::{ApiError, ApiResult};
@@ -14,10 +14,6 @@ use crate::time;
 
 /// The maximum number of values in one field. Each one is tried on every delivery, or signs every request.
 const MAX_VALUES_PER_FIELD: usize = 8;
-
-/// The field with a destination's signing secrets. They are never sent, unlike a token or a password, which another path
-/// on a shared host could reveal to somebody else.
-const SIGNING_SECRETS: &str = "secrets";
 
 const MAX_OVERLAP_DAYS: u64 = 90;
 
@@ -39,8 +35,7 @@ pub(super) fn store_secrets<T: TenantObject>(
     values: &mut SecretValues,
 ) -> ApiResult<()> {
     let mut old_object = before.cloned().unwrap_or_default();
-    let is_moved = old_object.addresses() != object.addresses();
-    let keeps_origin = object.keeps_origin_of(&old_object);
+    let missing_secrets = secrets_to_resend(object, &old_object);
     let old_secret_fields = old_object.secret_fields();
     let mut fields = object.secret_fields();
     if let Some(same) = fields
@@ -53,9 +48,6 @@ pub(super) fn store_secrets<T: TenantObject>(
         ));
     }
     for (field, secret) in &mut fields {
-        // A source's `secrets` are never sent either.
-        let may_move =
-            (keeps_origin && field.as_str() == SIGNING_SECRETS) || field.starts_with("secrets.");
         let mut ids = old_secret_fields
             .iter()
             .filter(|(other, _)| other == field)
@@ -82,15 +74,6 @@ pub(super) fn store_secrets<T: TenantObject>(
                     "this field has no stored secret with that id\nhint: send the secret's value as a string",
                 ));
             }
-            Secret::Stored(_) if is_moved && !may_move => {
-                return Err(ApiError::invalid(
-                    field,
-                    format!(
-                        "a URL or a broker has changed, so the {}'s secrets must be sent again",
-                        T::NOUN
-                    ),
-                ));
-            }
             Secret::Reference(named)
                 if !matches!(
                     SecretRef::parse(&named.reference),
@@ -105,7 +88,7 @@ pub(super) fn store_secrets<T: TenantObject>(
             Secret::Stored(_) | Secret::Reference(_) => {}
         }
     }
-    Ok(())
+    reject_fields(missing_secrets)
 }
 
 impl Rotation {

@@ -154,6 +154,33 @@ fn only_a_signing_secret_is_kept_when_the_url_changes_and_only_within_the_origin
 }
 
 #[test]
+fn a_changed_url_reports_all_values_that_must_be_sent_again() {
+    const PATH: &str = "tenants/acme/destinations/app";
+    let site = Site::sqlite();
+    let process = site.start();
+    let token = process.create_tenant("acme");
+    let original = json!({
+        "url": "https://example.com/a", "secrets": ["a", "b"], "headers": { "x-a": "1", "x-b": "2" }, "secret_headers": { "x-key": "c" },
+        "oauth2": { "token_url": "https://example.com/token", "client_secret": "d" },
+    });
+    process.request_as_admin(&format!("PUT {PATH}"), &original, 201);
+    let secrets = ["oauth2.client_secret", "secret_headers.x-key", "secrets"];
+    let with_headers = [&["headers.x-a", "headers.x-b"], &secrets[..]].concat();
+    for (token, expected) in [(ADMIN_TOKEN, &secrets[..]), (&token, &with_headers)] {
+        let mut changed =
+            process.expect(token, &format!("GET {PATH}"), &json!({}), 200)["settings"].take();
+        changed["url"] = "https://example.net/".into();
+        let error = process.expect(token, &format!("PUT {PATH}"), &changed, 422);
+        let errors = error["errors"].as_array().unwrap().iter();
+        let mut fields: Vec<_> = errors
+            .map(|error| error["field"].as_str().unwrap())
+            .collect();
+        fields.sort_unstable();
+        assert_eq!(fields, expected);
+    }
+}
+
+#[test]
 fn a_tenant_that_schema_version_1_has_encrypted_can_be_read() {
     let keys = Keyring::new(vec![
         EncryptionKey::new(format!("\u{feff}{KEY}\r\n").as_bytes()).unwrap(),
