@@ -131,6 +131,20 @@ fn set_at_path(settings: &mut Value, path: &[String], value: Value) {
     }
 }
 
+/// Returns whether a value has nothing that an input would show.
+fn is_blank(value: &Value) -> bool {
+    match value {
+        Value::Null | Value::Bool(false) => true,
+        Value::Array(items) => items.is_empty(),
+        Value::Object(fields) => fields.values().all(is_blank),
+        _ => false,
+    }
+}
+
+fn value_at_path<'a>(settings: &'a Value, path: &[String]) -> &'a Value {
+    path.iter().fold(settings, |value, key| &value[key])
+}
+
 impl Input {
     pub fn new(path: &[&str], label: &str, kind: InputKind) -> Self {
         Self {
@@ -190,7 +204,7 @@ impl Input {
     }
 
     pub fn value<'a>(&self, settings: &'a Value) -> &'a Value {
-        self.path.iter().fold(settings, |value, key| &value[key])
+        value_at_path(settings, &self.path)
     }
 
     /// Returns the setting as the input shows it. It has one element, except for `Choices`.
@@ -326,12 +340,26 @@ impl Input {
     }
 }
 
-/// Returns `settings` with the changes that a submitted form makes.
-pub(crate) fn apply(sections: &[Section], settings: &Value, fields: &Fields) -> Result<Value> {
-    let mut settings = settings.clone();
-    for input in sections.iter().flat_map(|section| &section.inputs) {
+/// Returns the inputs of all sections.
+pub(crate) fn inputs(sections: &[Section]) -> impl Iterator<Item = &Input> {
+    sections.iter().flat_map(|section| &section.inputs)
+}
+
+/// Returns `stored` with the changes that a submitted form makes.
+pub(crate) fn apply(sections: &[Section], stored: &Value, fields: &Fields) -> Result<Value> {
+    let mut settings = stored.clone();
+    for input in inputs(sections) {
         let value = input.parse(&settings, fields)?;
         set_at_path(&mut settings, &input.path, value);
+    }
+    // Clearing the inputs of a table removes it, although an empty list or a `false` in it looks unchanged.
+    for input in inputs(sections) {
+        for table in (1..input.path.len()).map(|length| &input.path[..length]) {
+            let value = value_at_path(&settings, table);
+            if is_blank(value) && value != value_at_path(stored, table) {
+                set_at_path(&mut settings, table, Value::Null);
+            }
+        }
     }
     Ok(settings)
 }

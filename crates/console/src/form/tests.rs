@@ -153,3 +153,17 @@ fn a_rate_is_stored_as_a_number_where_possible() {
         assert_eq!(submit(inputs, &json!({}), form).unwrap()["rate"], rate);
     }
 }
+
+#[test]
+fn a_table_is_removed_when_its_inputs_are_cleared() {
+    let inputs = || {
+        [
+            input("t.url", InputKind::Text),
+            input("t.scopes", InputKind::List),
+            input("t.is_on", InputKind::Switch),
+        ]
+    };
+    let settings = json!({ "t": { "url": "a", "scopes": [], "is_on": false } });
+    assert_eq!(submit(inputs(), &settings, "t.url=a").unwrap(), settings);
+    assert_eq!(submit(inputs(), &settings, "").unwrap(), json!({}));
+}

@@ -16,22 +16,58 @@ use crate::visit::Visit;
 
 pub(crate) struct DestinationForm;
 
-/// The keys that the form of an HTTP destination lacks on purpose.
-const OMITTED_SETTINGS: [&str; 6] = [
-    "queue",
-    "kafka",
-    "proxy",
-    "connect_timeout",
-    "breaker_failures",
-    "breaker_rest",
-];
+/// The kind of a destination. Each has its own form.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Target {
+    Http,
+    Queue,
+    Kafka,
+}
 
 fn input(key: &str, label: &str) -> Input {
     schema_form::input::<DestinationSettings>(key, label)
 }
 
 fn other_inputs<'a>(sections: impl Iterator<Item = &'a Section>, is_admin: bool) -> Vec<Input> {
-    schema_form::other_inputs::<DestinationSettings>(sections, &OMITTED_SETTINGS, is_admin)
+    schema_form::other_inputs::<DestinationSettings>(sections, &["queue", "kafka"], is_admin)
+}
+
+/// Returns the inputs of an OAuth2 client. `table` is the prefix of their keys, and `label` adapts their labels.
+fn oauth2_inputs(table: &str, label: impl Fn(&str) -> String) -> [Input; 6] {
+    let key = |name: &str| format!("{table}oauth2.{name}");
+    [
+        input(&key("token_url"), &label("Token endpoint")),
+        input(&key("client_id"), &label("Client id")),
+        input(&key("client_secret"), &label("Client secret")),
+        input(&key("scopes"), &label("Scopes")).help("Separate them with commas."),
+        input(&key("parameters"), &label("Further parameters"))
+            .example("audience: https://api.example.com"),
+        select(
+            &key("credentials"),
+            &label("Send the credentials in"),
+            &["basic", "body"],
+        )
+        .help("With basic, which is the default, they are in the Authorization header."),
+    ]
+}
+
+/// Returns the inputs of a circuit breaker, like [`oauth2_inputs`].
+fn breaker_inputs(table: &str, label: impl Fn(&str) -> String) -> [Input; 2] {
+    [
+        input(
+            &format!("{table}breaker_failures"),
+            &label("Failures before requests are suspended"),
+        ),
+        input(
+            &format!("{table}breaker_rest"),
+            &label("Time for which they are suspended"),
+        )
+        .example("30s"),
+    ]
+}
+
+fn proxy_input(key: &str, label: &str) -> Input {
+    input(key, label).help("An http:// URL, or `environment` for the worker's proxy variables.")
 }
 
 /// Returns an input for each stored entry of a map of secrets, followed by `new`, which adds entries.
@@ -55,7 +91,7 @@ fn pem_input(key: &str, label: &str) -> Input {
     Input::new(&path(key), label, kind).example("-----BEGIN …")
 }
 
-fn basics_section(visit: &Visit) -> Section {
+fn basics_section(is_admin: bool) -> Section {
     let signing_secret_input = SecretInput {
         is_list: true,
         can_generate: true,
@@ -69,7 +105,7 @@ fn basics_section(visit: &Visit) -> Section {
         Input::new(&["secrets"], "Signing secret", InputKind::Secret(signing_secret_input))
             .help("Your application verifies requests with it, using a Standard Webhooks library. Copy it now, because it is never shown again."),
     ];
-    if visit.is_admin() {
+    if is_admin {
         inputs.push(
             input("allow_private", "Allow a loopback or private address")
                 .help("With this, the tenant can no longer change the destination."),
@@ -90,7 +126,7 @@ fn wrap_cloudevents_input() -> Input {
         .help("For a provider that itself sends CloudEvents, so that your SDK reads Hookgate's ce- headers instead of the body.")
 }
 
-fn delivery_section(visit: &Visit, is_http: bool) -> Section {
+fn delivery_section(target: Target, is_admin: bool) -> Section {
     let mut inputs = vec![
         input("max_per_second", "Maximum attempts per second")
             .help("Enter a number, or a rate such as 30/m."),
@@ -98,7 +134,7 @@ fn delivery_section(visit: &Visit, is_http: bool) -> Section {
             .example("1m")
             .help("How long attempts must fail before a notification is sent."),
     ];
-    if is_http {
+    if target == Target::Http {
         inputs.extend([
             input("retry_statuses", "Statuses to retry")
                 .example("422, 4xx")
@@ -111,16 +147,28 @@ fn delivery_section(visit: &Visit, is_http: bool) -> Section {
             wrap_cloudevents_input(),
         ]);
     }
-    if visit.is_admin() {
+    if is_admin {
         inputs.push(input("timeout", "Timeout").example("30s"));
         inputs.push(input("max_concurrent", "Maximum concurrent attempts"));
     }
     Section::collapsed("Rate and retries", inputs)
 }
 
-fn http_sections(visit: &Visit, settings: &Value) -> Vec<Section> {
+fn connection_section(target: Target) -> Section {
+    let mut inputs = Vec::new();
+    if target != Target::Queue {
+        inputs.push(input("connect_timeout", "Time to connect").example("5s"));
+    }
+    if target == Target::Http {
+        inputs.push(proxy_input("proxy", "Proxy"));
+    }
+    inputs.extend(breaker_inputs("", str::to_owned));
+    Section::collapsed("Connections and outages", inputs)
+}
+
+fn http_sections(settings: &Value, is_admin: bool) -> Vec<Section> {
     vec![
-        basics_section(visit),
+        basics_section(is_admin),
         headers_section(settings),
         Section::collapsed(
             "Basic authentication",
@@ -131,12 +179,7 @@ fn http_sections(visit: &Visit, settings: &Value) -> Vec<Section> {
         ),
         Section::collapsed(
             "OAuth2 client credentials",
-            [
-                input("oauth2.token_url", "Token endpoint"),
-                input("oauth2.client_id", "Client id"),
-                input("oauth2.client_secret", "Client secret"),
-                input("oauth2.scopes", "Scopes").help("Separate them with commas."),
-            ],
+            oauth2_inputs("", str::to_owned),
         ),
         Section::collapsed(
             "TLS",
@@ -152,6 +195,29 @@ fn http_sections(visit: &Visit, settings: &Value) -> Vec<Section> {
     ]
 }
 
+pub(super) fn sections(target: Target, settings: &Value, is_admin: bool) -> Vec<Section> {
+    let mut sections = match target {
+        Target::Http => http_sections(settings, is_admin),
+        Target::Queue => brokers::queue_sections(),
+        Target::Kafka => brokers::kafka_sections(),
+    };
+    sections.extend(is_admin.then(|| reshape::refetch_section(settings)));
+    sections.extend([
+        reshape::transform_section(is_admin),
+        reshape::template_section(settings, target == Target::Http),
+        delivery_section(target, is_admin),
+    ]);
+    sections.extend(is_admin.then(|| connection_section(target)));
+    let mut http_only = http_sections(settings, is_admin);
+    http_only.extend([
+        delivery_section(Target::Http, is_admin),
+        connection_section(Target::Http),
+    ]);
+    let extra_inputs = other_inputs(sections.iter().chain(&http_only), is_admin);
+    sections.push(Section::collapsed(OTHER_SETTINGS, extra_inputs));
+    sections
+}
+
 impl ObjectForm for DestinationForm {
     const NOUN: &str = "destination";
     const ON_DELETION: &str = "Delete this destination? Its secrets cannot be restored.";
@@ -164,25 +230,15 @@ impl ObjectForm for DestinationForm {
             .get("kind")
             .filter(|_| draft.is_new() && visit.is_admin());
         let is_kind = |kind: &str| requested_kind == Some(kind) || !settings[kind].is_null();
-        let (mut sections, is_http) = if is_kind("queue") {
-            (brokers::queue_sections(), false)
+        let target = if is_kind("queue") {
+            Target::Queue
         } else if is_kind("kafka") {
-            (brokers::kafka_sections(), false)
+            Target::Kafka
         } else {
-            (http_sections(visit, settings), true)
+            Target::Http
         };
-        sections.extend(visit.is_admin().then(|| reshape::refetch_section(settings)));
-        sections.extend([
-            reshape::transform_section(visit),
-            reshape::template_section(settings, is_http),
-            delivery_section(visit, is_http),
-        ]);
-        let mut http_only = http_sections(visit, settings);
-        http_only.push(delivery_section(visit, true));
-        let extra_inputs = other_inputs(sections.iter().chain(&http_only), visit.is_admin());
-        sections.push(Section::collapsed(OTHER_SETTINGS, extra_inputs));
-        draft.sections = sections;
-        if is_http && draft.is_new() && visit.is_admin() {
+        draft.sections = sections(target, settings, visit.is_admin());
+        if target == Target::Http && draft.is_new() && visit.is_admin() {
             let url = visit.link("/new-destination?kind=");
             draft.introduction = html! {
                 div.introduction { p { "You can also deliver to " a href={ (url) "queue" } { "an SQS queue" } " or " a href={ (url) "kafka" } { "a Kafka topic" } "." } }
@@ -201,7 +257,7 @@ mod tests {
         let sections = [Section::open([input("url", "URL")])];
         for is_admin in [false, true] {
             let extra_inputs = other_inputs(sections.iter(), is_admin);
-            let has_input = ["notify_after", "timeout", "url", "proxy", "database"]
+            let has_input = ["notify_after", "timeout", "url", "kafka", "database"]
                 .map(|key| extra_inputs.iter().any(|input| input.name() == key));
             assert_eq!(has_input, [true, is_admin, false, false, false]);
         }

@@ -6,7 +6,6 @@ use axum::http::Method;
 use bytesize::ByteSize;
 use hookgate_control::{Plugin, PluginVersion};
 use maud::{Markup, html};
-use serde::de::IgnoredAny;
 use serde_json::json;
 
 use super::editor;
@@ -14,7 +13,7 @@ use crate::client::{ApiCall, Problem, Result};
 use crate::form::{Input, InputKind, Section};
 use crate::model::List;
 use crate::view::components::{action_button, badge, confirmation, empty_state, table};
-use crate::view::form::{Form, render_finding};
+use crate::view::form::Form;
 use crate::view::format::time;
 use crate::view::layout::{Page, Reply};
 use crate::visit::{Visit, encode_path_segment, with_query};
@@ -23,6 +22,16 @@ const HEADINGS: [&str; 5] = ["Version", "Kind", "Size", "SHA-256", "Uploaded (UT
 
 fn path(name: &str) -> String {
     format!("/plugins/{}", encode_path_segment(name))
+}
+
+fn force_input(label: &str) -> Input {
+    Input::new(&["force"], label, InputKind::Switch).help("Those sources then respond with 503.")
+}
+
+/// Adds the API's `force` to a path, if the form has it.
+fn with_force(visit: &Visit, path: &str) -> String {
+    let force = visit.fields.get("force").map(|_| ("force", "true"));
+    with_query(path, &Vec::from_iter(force))
 }
 
 fn version_cells(version: &PluginVersion) -> Markup {
@@ -45,7 +54,7 @@ async fn list_page(visit: &Visit, problem: Option<&Problem>) -> Result<Reply> {
     let sections = [Section::open([
         Input::new(&["file"], "File", InputKind::File).help("A .wasm plugin of at most 64 MiB, or a .json preset. Compiling a large plugin can take a minute.").required(true),
         Input::new(&["name"], "Name", InputKind::Text).help("The name in its manifest, if the file has another one."),
-        Input::new(&["force"], "Upload it even if that breaks sources", InputKind::Switch).help("Those sources then respond with 503."),
+        force_input("Upload it even if that breaks sources"),
     ])];
     let body = html! {
         div.card.flush {
@@ -74,10 +83,7 @@ async fn put_plugin(visit: &Visit) -> Result<Plugin> {
         file.ok_or_else(|| Problem::invalid("file", "choose a file that is not empty"))?;
     let stem = file_name.split('.').next().unwrap_or_default();
     let name = visit.fields.get("name").unwrap_or(stem).to_lowercase();
-    let upload_url = with_query(
-        &path(&name),
-        &Vec::from_iter(visit.fields.get("force").map(|_| ("force", "true"))),
-    );
+    let upload_url = with_force(visit, &path(&name));
     let call = ApiCall {
         body: content.clone().into(),
         ..ApiCall::new(Method::PUT, &upload_url)
@@ -102,6 +108,23 @@ pub(crate) async fn upload(visit: Arc<Visit>) -> Result<Reply> {
     }
 }
 
+/// Shows why a rollback or a deletion has failed. If it would break sources, the visitor can repeat it with force.
+fn render_refusal(visit: &Visit, problem: &Problem) -> Markup {
+    let breaks_sources = problem.status == 409 && !problem.errors.is_empty();
+    if !breaks_sources {
+        return html! { (problem) };
+    }
+    let sections = [Section::open([force_input(
+        "Continue even if that breaks sources",
+    )])];
+    let form = Form {
+        hidden: visit.fields.select(&["action", "digest"]),
+        back_url: Some(visit.link(&path(&visit.object))),
+        ..Form::new(&sections, "Try again", Some((&visit.fields, problem)))
+    };
+    html! { (form) }
+}
+
 async fn details_page(visit: &Visit, problem: Option<&Problem>) -> Result<Reply> {
     let plugin: Plugin = visit.get(&path(&visit.object)).await?;
     let url = visit.link(&path(&plugin.name));
@@ -114,7 +137,7 @@ async fn details_page(visit: &Visit, problem: Option<&Problem>) -> Result<Reply>
         }
     };
     let body = html! {
-        @if let Some(problem) = problem { @if problem.errors.is_empty() { (problem) } @for error in &problem.errors { (render_finding("bad", error)) } }
+        @if let Some(problem) = problem { (render_refusal(visit, problem)) }
         div.card.flush { (table(&[&HEADINGS[..], &["State"]].concat(), rows)) }
     };
     let question = "This deletes all versions. It fails if a source needs the plugin, and no built-in provider can take its place.";
@@ -137,15 +160,24 @@ pub(crate) async fn change(visit: Arc<Visit>) -> Result<Reply> {
     let path = path(&visit.object);
     let (call, next) = match (visit.fields.get("action"), visit.fields.get("digest")) {
         (Some("rollback"), Some(digest)) => (
-            ApiCall::new(Method::POST, &format!("{path}/rollback"))
-                .with_json(&json!({ "digest": digest })),
+            ApiCall::new(
+                Method::POST,
+                &with_force(&visit, &format!("{path}/rollback")),
+            )
+            .with_json(&json!({ "digest": digest })),
             path.as_str(),
         ),
-        (Some("delete"), _) => (ApiCall::new(Method::DELETE, &path), "/plugins"),
+        (Some("delete"), _) => (
+            ApiCall::new(Method::DELETE, &with_force(&visit, &path)),
+            "/plugins",
+        ),
         _ => return Err(Problem::not_found("action")),
     };
-    match visit.send::<IgnoredAny>(call).await {
-        Ok(_) => Ok(Reply::Redirect(visit.link(next))),
+    match visit.send::<Option<Plugin>>(call).await {
+        Ok((plugin, _)) => {
+            let warnings = plugin.map(|plugin| plugin.warnings).unwrap_or_default();
+            editor::redirect_after_save(visit.link(next), &warnings)
+        }
         Err(problem) => details_page(&visit, Some(&problem)).await,
     }
 }

@@ -1,9 +1,9 @@
 //! Derives the inputs of sources, destinations and routes from the schema. `S` is the type of the object's settings.
 
-use hookgate_schema::api::{Access, ApiValue, Kind};
+use hookgate_schema::api::{Access, ApiValue, Field, Kind};
 
 use crate::form::{Input, InputKind, Section};
-use crate::view::format::to_sentence;
+use crate::view::format::{setting_label, to_sentence};
 
 /// The title of the section with the keys for which a form has no input of its own.
 pub(super) const OTHER_SETTINGS: &str = "Other settings";
@@ -19,13 +19,23 @@ pub(super) fn path(key: &str) -> Vec<&str> {
     key.split('.').collect()
 }
 
+fn field<S: ApiValue>(key: &str) -> Option<&'static Field> {
+    let mut names = key.split('.');
+    let first = S::KIND.field(names.next()?)?;
+    names.try_fold(first, |table, name| table.kind.field(name))
+}
+
 /// Returns the input that suits the type of a key such as `oauth2.scopes`.
 pub(super) fn input<S: ApiValue>(key: &str, label: &str) -> Input {
-    let kind = key
-        .split('.')
-        .try_fold(S::KIND, |kind, name| Some(kind.field(name)?.kind));
+    let kind = field::<S>(key).map(|field| field.kind);
     debug_assert!(kind.is_some(), "the schema has no key {key}");
     Input::new(&path(key), label, kind.unwrap_or(Kind::Text).into())
+}
+
+/// Gives an input the schema's description as its help.
+pub(super) fn described<S: ApiValue>(input: Input) -> Input {
+    let description = field::<S>(&input.name()).map_or("", |field| field.description);
+    input.help(description.trim_start_matches("Admin only. "))
 }
 
 pub(super) fn select(key: &str, label: &str, values: &'static [&'static str]) -> Input {
@@ -45,12 +55,12 @@ pub(super) fn other_inputs<'a, S: ApiValue>(
         .filter(|field| is_admin || field.access == Access::Tenant)
         .filter(|field| !known_keys.contains(&field.name()) && !omitted.contains(&field.name()))
         .map(|field| {
-            match field.kind {
+            let label = setting_label(field.name());
+            described::<S>(match field.kind {
                 // A switch could not turn off a key that is on by default.
-                Kind::Boolean => select(field.name(), &label(field.name()), &["true", "false"]),
-                _ => input::<S>(field.name(), &label(field.name())),
-            }
-            .help(field.description)
+                Kind::Boolean => select(field.name(), &label, &["true", "false"]),
+                _ => input::<S>(field.name(), &label),
+            })
         })
         .collect()
 }
@@ -64,3 +74,6 @@ pub(super) fn add_other_settings<S: ApiValue>(
     let extra_inputs = other_inputs::<S>(sections.iter(), omitted, is_admin);
     sections.push(Section::collapsed(OTHER_SETTINGS, extra_inputs));
 }
+
+#[cfg(test)]
+mod tests;

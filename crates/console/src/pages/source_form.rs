@@ -1,54 +1,35 @@
-//! Lets a visitor choose a provider, builds a source's form from that provider's manifest, and rotates a source's secrets.
+//! Lets a visitor choose a provider, and builds a source's form from that provider's manifest.
+
+pub(super) mod rotation;
 
 use std::sync::Arc;
 
-use axum::http::Method;
 use hookgate_control::{Provider, ProviderOption, ProviderSecret};
 use hookgate_schema::SourceSettings;
 use maud::{Markup, html};
+pub(crate) use rotation::{rotate, show_rotation};
 use serde::de::IgnoredAny;
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::editor::{self, Draft, ObjectForm};
 use super::schema_form::{self, add_other_settings, label, select};
-use crate::client::{ApiCall, Problem, Result};
-use crate::form::{Input, InputKind, SecretInput, Section};
-use crate::model::{List, TenantObject};
+use crate::client::Result;
+use crate::form::{self, Input, InputKind, SecretInput, Section};
+use crate::model::List;
 use crate::view::components::{empty_state, field};
-use crate::view::form::Form;
-use crate::view::format::to_sentence;
 use crate::view::layout::{Page, Reply};
+use crate::view::wording::Wording;
 use crate::visit::{Visit, encode_path_segment, with_query};
 
 /// The providers that are configured entirely through their options.
 const GENERIC_PROVIDERS: [&str; 5] = ["standard-webhooks", "hmac", "signature", "token", "jwt"];
 
-/// The keys that get no input under "Other settings", because they depend on the provider or are left to the API.
-const OMITTED_SETTINGS: [&str; 24] = [
-    "plugin",
-    "secrets",
-    "key_forms",
-    "public_url",
-    "options",
-    "key_hosts",
-    "sign_challenges",
-    "signed_body",
-    "max_future",
-    "no_event_id",
-    "same_id_other_body",
-    "repeat",
-    "in_flight",
-    "claim_outage",
-    "overload",
-    "max_body",
-    "redelivery",
-    "redelivery_after",
-    "claim_ttl",
-    "content_ttl",
-    "allow_weak_key",
-    "keep_signature",
-    "client_certificate",
-    "recover",
+/// The keys whose inputs depend on the provider, and so are never under "Other settings".
+const PROVIDER_SETTINGS: [&str; 5] = ["plugin", "secrets", "key_forms", "options", "recover"];
+
+/// The values of `key_forms`.
+const KEY_FORMS: [&str; 11] = [
+    "raw", "hex", "base64", "whsec", "named", "nfkd", "sha1", "sha256", "pem", "jwk", "whpk",
 ];
 
 pub(super) async fn provider(visit: &Visit, name: &str) -> Result<Provider> {
@@ -60,8 +41,17 @@ pub(super) async fn provider(visit: &Visit, name: &str) -> Result<Provider> {
 
 /// Shows the remarks in a provider's manifest, and links to its documentation.
 pub(super) fn provider_notes(provider: &Provider) -> Markup {
+    render_notes(provider, &sections(provider, &Value::Null, false, None))
+}
+
+/// The remarks name the inputs of `sections` by their labels.
+fn render_notes(provider: &Provider, sections: &[Section]) -> Markup {
+    let wording = Wording {
+        sections,
+        field: "",
+    };
     html! {
-        @for note in &provider.notes { p { (to_sentence(note)) } }
+        @for note in &provider.notes { p { (wording.show_help(note)) } }
         @if provider.documentation.starts_with("https://") {
             p { a href=(provider.documentation) target="_blank" rel="noreferrer" { "Documentation of " (provider.name) } }
         }
@@ -109,6 +99,10 @@ fn input(key: &str, label: &str) -> Input {
     schema_form::input::<SourceSettings>(key, label)
 }
 
+fn described(input: Input) -> Input {
+    schema_form::described::<SourceSettings>(input)
+}
+
 fn secret_input(path: &[&str], secret: &ProviderSecret) -> Input {
     let is_multiline = secret.kind == "public-key";
     let kind = InputKind::Secret(SecretInput {
@@ -136,12 +130,53 @@ fn is_asked_first(provider: &Provider, option: &ProviderOption) -> bool {
     option.required || (provider.needs_repeat && option.name == "id")
 }
 
-fn required_inputs(provider: &Provider, is_new: bool) -> Vec<Input> {
-    // An existing source's secrets are rotated instead.
-    let secrets = provider.secrets.iter().filter(|_| is_new);
-    let mut inputs: Vec<_> = secrets
+fn secret_inputs(provider: &Provider) -> Vec<Input> {
+    let secrets = provider.secrets.iter();
+    secrets
         .map(|secret| secret_input(&["secrets", &secret.name], secret))
-        .collect();
+        .collect()
+}
+
+/// Returns inputs for the stored secrets and options that the provider does not have, so that they can be removed.
+fn obsolete_inputs(sections: &[Section], settings: &Value) -> Vec<Input> {
+    let secret = SecretInput {
+        is_list: true,
+        ..SecretInput::default()
+    };
+    let mut inputs = Vec::new();
+    for table in ["secrets", "key_forms", "options"] {
+        for (name, _) in settings[table].as_object().into_iter().flatten() {
+            let kind = if table == "secrets" {
+                InputKind::Secret(secret)
+            } else {
+                InputKind::Exact
+            };
+            inputs.push(Input::new(&[table, name], &label(name), kind));
+        }
+    }
+    inputs.retain(|stored| form::inputs(sections).all(|input| input.path != stored.path));
+    inputs
+}
+
+fn repeat_input() -> Input {
+    select("repeat", "Equal deliveries", &["deliver", "duplicate"])
+}
+
+fn public_url_input() -> Input {
+    input("public_url", "Public URL")
+}
+
+fn key_hosts_input() -> Input {
+    input("key_hosts", "Key hosts")
+}
+
+fn handshake_input() -> Input {
+    let help = "The provider may verify the URL with a challenge, whose response is signed with the secret.";
+    input("sign_challenges", "Respond to signed handshakes").help(help)
+}
+
+fn required_inputs(provider: &Provider) -> Vec<Input> {
+    let mut inputs = secret_inputs(provider);
     inputs.extend(
         provider
             .options
@@ -151,24 +186,62 @@ fn required_inputs(provider: &Provider, is_new: bool) -> Vec<Input> {
     );
     if provider.needs_repeat {
         let help = "Required without an id. Choose deliver if equal deliveries can be separate events, or duplicate if they are always retries.";
-        inputs.push(select("repeat", "Equal deliveries", &["deliver", "duplicate"]).help(help));
+        inputs.push(repeat_input().help(help));
     }
     if provider.needs_public_url {
         let help = "The provider signs this URL, so enter it exactly as you register it there. It ends with /in/TENANT/SOURCE, unless a proxy changes the path.";
-        inputs.push(input("public_url", "Public URL").help(help).required(true));
+        inputs.push(public_url_input().help(help).required(true));
     }
     if !provider.key_hosts.is_empty() {
         let help = format!(
             "The gateway may fetch the provider's keys only from these hosts. The provider allows {}.",
             provider.key_hosts.join(", ")
         );
-        inputs.push(input("key_hosts", "Key hosts").help(&help));
+        inputs.push(key_hosts_input().help(&help));
     }
     if provider.has_signed_handshake {
-        let help = "The provider may verify the URL with a challenge, whose response is signed with the secret.";
-        inputs.push(input("sign_challenges", "Respond to signed handshakes").help(help));
+        inputs.push(handshake_input());
     }
     inputs
+}
+
+fn signature_section(provider: &Provider, is_admin: bool) -> Section {
+    let key_form_input = |secret: &ProviderSecret| {
+        let label = format!("Encoding of the {}", label(&secret.name).to_lowercase());
+        Input::new(&["key_forms", &secret.name], &label, InputKind::Select(&KEY_FORMS))
+            .help("How the value is decoded into a key. By default, the provider's usual encoding applies.")
+    };
+    let mut inputs: Vec<_> = provider.secrets.iter().map(key_form_input).collect();
+    inputs.extend(is_admin.then(|| described(input("allow_weak_key", "Allow a weak key"))));
+    inputs.extend([
+        described(public_url_input()),
+        described(key_hosts_input()),
+        handshake_input(),
+        described(select(
+            "signed_body",
+            "Signed bytes of a compressed body",
+            &["wire", "decoded"],
+        )),
+        described(input("max_future", "Maximum clock difference")).example("300s"),
+        input("keep_signature", "Keep the provider's signature")
+            .help("For an application that verifies it."),
+    ]);
+    Section::collapsed("Signature", inputs)
+}
+
+fn duplicates_section() -> Section {
+    let inputs = [
+        repeat_input(),
+        select("no_event_id", "Events without an id", &["hash", "reject"]),
+        select(
+            "same_id_other_body",
+            "A known id with other content",
+            &["distinct", "duplicate"],
+        ),
+        select("redelivery", "Late deliveries", &["suppress", "forward"]),
+        input("redelivery_after", "A delivery is late after").example("10m"),
+    ];
+    Section::collapsed("Duplicates", inputs.map(described))
 }
 
 fn order_and_history_section() -> Section {
@@ -217,13 +290,21 @@ fn recovery_section(provider: &str, is_admin: bool) -> Section {
             credential_input("API key", false).help("With it, Hookgate fetches the events that never arrived. It must be able to read events and webhook endpoints."),
             input("recover.webhook", "Endpoint's id").example("we_123"),
         ],
-        _ => Vec::new(),
+        _ => return Section::open([]),
     };
-    if is_admin && provider == "github" {
-        inputs.push(
-            input("recover.api_url", "Enterprise Server's API")
+    inputs.extend([
+        input("recover.every", "Time between runs").example("5m"),
+        described(input(
+            "recover.max_per_second",
+            "Maximum requests per second",
+        )),
+    ]);
+    if is_admin {
+        inputs.push(match provider {
+            "github" => input("recover.api_url", "Enterprise Server's API")
                 .example("https://github.example.com/api/v3"),
-        );
+            _ => input("recover.api_url", "Address of the API"),
+        });
         inputs.push(input(
             "recover.allow_private",
             "Allow a private address for that API",
@@ -240,6 +321,48 @@ fn senders_section() -> Section {
             "IP addresses or CIDR ranges, separated by commas. If there are none, all are allowed.",
         )],
     )
+}
+
+/// Returns the form of a source with these stored settings. `suggestion` is about its longest silence.
+pub(super) fn sections(
+    provider: &Provider,
+    settings: &Value,
+    is_admin: bool,
+    suggestion: Option<&str>,
+) -> Vec<Section> {
+    let mut sections = vec![Section::open(required_inputs(provider))];
+    let further_sections = [
+        Section::collapsed(
+            "More options of the provider",
+            provider
+                .options
+                .iter()
+                .map(option_input)
+                .collect::<Vec<_>>(),
+        ),
+        signature_section(provider, is_admin),
+        order_and_history_section(),
+        duplicates_section(),
+        monitoring_section(suggestion),
+        recovery_section(&provider.name, is_admin),
+        senders_section(),
+    ];
+    for mut section in further_sections {
+        section.inputs.retain(|input| {
+            sections[0]
+                .inputs
+                .iter()
+                .all(|first| first.path != input.path)
+        });
+        sections.push(section);
+    }
+    let obsolete = obsolete_inputs(&sections, settings);
+    sections.push(Section::collapsed(
+        "Settings that the provider does not have",
+        obsolete,
+    ));
+    add_other_settings::<SourceSettings>(&mut sections, &PROVIDER_SETTINGS, is_admin);
+    sections
 }
 
 pub(crate) struct SourceForm;
@@ -265,92 +388,26 @@ impl ObjectForm for SourceForm {
             draft.settings = json!({ "plugin": provider.name, "key_hosts": hosts });
             draft.name.clone_from(&provider.name);
         }
-        draft.introduction = html! { div.introduction { p { "Provider: " strong { (provider.name) } } (provider_notes(&provider)) } };
-        let optional_inputs: Vec<_> = provider
-            .options
-            .iter()
-            .filter(|option| !is_asked_first(&provider, option))
-            .map(option_input)
-            .collect();
         let suggestion = if draft.is_new() {
             None
         } else {
             super::silence::suggestion(visit).await
         };
-        draft.sections = vec![
-            Section::open(required_inputs(&provider, draft.is_new())),
-            Section::collapsed("More options of the provider", optional_inputs),
-            order_and_history_section(),
-            monitoring_section(suggestion.as_deref()),
-            recovery_section(&provider.name, visit.is_admin()),
-            senders_section(),
-        ];
-        add_other_settings::<SourceSettings>(
-            &mut draft.sections,
-            &OMITTED_SETTINGS,
+        draft.sections = sections(
+            &provider,
+            &draft.settings,
             visit.is_admin(),
+            suggestion.as_deref(),
         );
+        draft.introduction = html! {
+            div.introduction {
+                p { "Provider: " strong { (provider.name) } }
+                (render_notes(&provider, &draft.sections))
+                @if !draft.is_new() && !provider.secrets.is_empty() {
+                    p { "A secret that you enter here replaces the stored one at once. To accept both for a while, rotate it on the source's page." }
+                }
+            }
+        };
         Ok(())
-    }
-}
-
-fn source_path(visit: &Visit) -> String {
-    format!("/sources/{}", encode_path_segment(&visit.object))
-}
-
-async fn rotation_page(visit: &Visit, problem: Option<&Problem>) -> Result<Reply> {
-    visit.require(visit.can_act())?;
-    let source: TenantObject<SourceSettings> = visit.get(&source_path(visit)).await?;
-    let plugin = source.settings.plugin.unwrap_or_default();
-    let secrets = provider(visit, &plugin).await?.secrets;
-    let secret = secrets
-        .iter()
-        .find(|secret| visit.fields.get("secret") == Some(&secret.name));
-    let secret = secret.ok_or_else(|| Problem::not_found("secret"))?;
-    let overlap = Input::new(&["overlap"], "Accept the previous values for", InputKind::Text)
-        .help("The provider may still sign with a previous value, also in retries. Enter 0s if that value has leaked.");
-    let value = Input {
-        label: "New value".into(),
-        ..secret_input(&["value"], secret)
-    };
-    let sections = [Section::open([
-        value.required(true),
-        overlap.required(true),
-    ])];
-    let form = Form {
-        settings: &json!({ "overlap": "24h" }),
-        hidden: vec![("secret", &secret.name)],
-        back_url: Some(visit.link(&source_path(visit))),
-        ..Form::new(
-            &sections,
-            "Rotate",
-            problem.map(|problem| (&visit.fields, problem)),
-        )
-    };
-    let title = format!(
-        "Rotate the {} of {}",
-        label(&secret.name).to_lowercase(),
-        source.name
-    );
-    Page::new(title, html! { (form) })
-        .with_problem(problem)
-        .into()
-}
-
-pub(crate) async fn show_rotation(visit: Arc<Visit>) -> Result<Reply> {
-    rotation_page(&visit, None).await
-}
-
-pub(crate) async fn rotate(visit: Arc<Visit>) -> Result<Reply> {
-    let path = source_path(&visit);
-    let field = |name| visit.fields.get(name).unwrap_or_default();
-    let call = ApiCall::new(
-        Method::PUT,
-        &format!("{path}/secrets/{}", encode_path_segment(field("secret"))),
-    );
-    let call = call.with_json(&json!({ "value": field("value"), "overlap": field("overlap") }));
-    match visit.send::<TenantObject>(call).await {
-        Ok((source, _)) => editor::redirect_after_save(visit.link(&path), &source.warnings),
-        Err(problem) => rotation_page(&visit, Some(&problem)).await,
     }
 }

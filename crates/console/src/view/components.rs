@@ -35,7 +35,7 @@ pub(super) fn field_notice(tone: &str, finding: &Finding, sections: &[Section]) 
         sections,
         field: &finding.field,
     };
-    worded_notice(tone, wording, &finding.message, finding.hint.as_deref())
+    worded_notice(tone, wording, &finding.message, wording.hint(finding))
 }
 
 fn worded_notice(tone: &str, wording: Wording<'_>, message: &str, hint: Option<&str>) -> Markup {

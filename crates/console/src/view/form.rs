@@ -1,14 +1,15 @@
-//! Draws a form, with each error beside its input. The value of a secret is never part of a page.
+//! Draws a form, with each error beside its input. A stored secret is never part of a page. One that
+//! the visitor has just entered stays in its input until it is saved.
 
 use hookgate_control::Finding;
 use maud::{Markup, Render, html};
 use serde_json::Value;
 
 use super::components::{field_notice, notice};
-use super::wording::Wording;
+use super::wording::{Wording, with_labels};
 use crate::client::Problem;
 use crate::fields::Fields;
-use crate::form::{Input, InputKind, SecretInput, Section};
+use crate::form::{self, Input, InputKind, SecretInput, Section};
 
 pub(crate) struct Form<'a> {
     pub sections: &'a [Section],
@@ -37,28 +38,31 @@ struct Control<'a> {
     errors: Vec<&'a Finding>,
 }
 
+/// Returns whether a setting has the API's placeholder for a value that the visitor may not read.
+fn has_hidden_part(value: &Value) -> bool {
+    match value {
+        Value::String(text) => text == "***" || text.ends_with("/***"),
+        Value::Object(entries) => entries.values().any(has_hidden_part),
+        _ => false,
+    }
+}
+
 impl Control<'_> {
     fn text_box(&self, is_secret: bool, is_multiline: bool) -> Markup {
         let input = self.input;
         let notes = format!("{}-notes", self.id);
-        let value = if is_secret {
-            String::new()
-        } else {
-            self.values.concat()
-        };
-        let is_required = if is_secret {
-            // A rejected form has lost its secret, and must not be saved without it.
-            self.is_set() || (input.is_required && self.stored.is_null())
-        } else {
-            input.is_required
-        };
+        let value = self.values.concat();
+        let is_required = input.is_required && (!is_secret || self.stored.is_null());
+        // A generated secret stays readable, because the visitor has to copy it.
+        let can_generate = matches!(input.kind, InputKind::Secret(secret) if secret.can_generate);
+        let is_masked = is_secret && !(can_generate && value.starts_with("whsec_"));
         let invalid = (!self.errors.is_empty()).then_some("true");
         html! {
             @if is_multiline {
                 textarea id=(self.id) name=(input.name()) rows=(value.lines().count().clamp(4, 24)) required[is_required] placeholder=(input.example)
                     aria-describedby=(notes) aria-invalid=[invalid] autocomplete="off" spellcheck="false" { (value) }
             } @else {
-                input id=(self.id) name=(input.name()) type=(if is_secret { "password" } else { "text" }) value=(value) required[is_required]
+                input id=(self.id) name=(input.name()) type=(if is_masked { "password" } else { "text" }) value=(value) required[is_required]
                     placeholder=(input.example) aria-describedby=(notes) aria-invalid=[invalid]
                     autocomplete=(if is_secret { "new-password" } else { "off" }) autocapitalize="none" spellcheck="false";
             }
@@ -96,19 +100,18 @@ impl Control<'_> {
     }
 
     fn render_notes(&self) -> Markup {
-        let is_secret = matches!(
-            self.input.kind,
-            InputKind::Secret(_) | InputKind::SecretHeaders
-        );
         let wording = Wording {
             sections: self.sections,
             field: &self.input.name(),
         };
+        let mut errors = self.errors.clone();
+        // Each entry of a map can have the same error.
+        errors.dedup_by(|a, b| a.message == b.message);
         html! {
             div id={ (self.id) "-notes" } {
-                @for error in &self.errors { p.error { (wording.show(&error.message)) @if let Some(hint) = &error.hint { " " (wording.show(hint)) } } }
-                @if is_secret && self.is_set() && self.submitted.is_some() { p.error { "Enter this secret again." } }
-                @if !self.input.help.is_empty() { p { (wording.show(&self.input.help)) } }
+                @for error in errors { p.error { (wording.show(&error.message)) @if let Some(hint) = &error.hint { " " (wording.show(hint)) } } }
+                @if has_hidden_part(self.stored) { p { code { "***" } " stands for a hidden part, which only an operator can read. Leave it unchanged to keep that part." } }
+                @if !self.input.help.is_empty() { p { (wording.show_help(&self.input.help)) } }
             }
         }
     }
@@ -179,7 +182,7 @@ impl<'a> Form<'a> {
     }
 
     fn inputs(&self) -> impl Iterator<Item = &'a Input> {
-        self.sections.iter().flat_map(|section| &section.inputs)
+        form::inputs(self.sections)
     }
 
     /// Returns the input beside which an error is shown.
@@ -209,6 +212,24 @@ impl<'a> Form<'a> {
                 })
                 .collect(),
         }
+    }
+
+    /// Returns whether an error names an input of the section, which must then be visible.
+    fn is_named_by_error(&self, section: &Section) -> bool {
+        let errors = self
+            .rejected
+            .iter()
+            .flat_map(|(_, problem)| &problem.errors);
+        let errors = with_labels(self.sections, &errors.cloned().collect::<Vec<_>>());
+        let mut texts = errors
+            .iter()
+            .flat_map(|error| error.hint.iter().chain([&error.message]));
+        texts.any(|text| {
+            section
+                .inputs
+                .iter()
+                .any(|input| text.contains(&format!("“{}”", input.label)))
+        })
     }
 
     /// Shows the problems that have no input.
@@ -247,7 +268,7 @@ impl Render for Form<'_> {
                     @for (number, section) in self.sections.iter().enumerate().filter(|(_, section)| !section.inputs.is_empty()) {
                         @let controls: Vec<_> = (0..).zip(&section.inputs).map(|(index, input)| self.control(input, format!("input-{number}-{index}"))).collect();
                         @if let Some(title) = section.title {
-                            details open[controls.iter().any(Control::needs_attention)] { summary { (title) } div.stack { @for control in &controls { (control) } } }
+                            details open[controls.iter().any(Control::needs_attention) || self.is_named_by_error(section)] { summary { (title) } div.stack { @for control in &controls { (control) } } }
                         } @else {
                             @for control in &controls { (control) }
                         }

@@ -94,6 +94,16 @@ pub(crate) fn to_sentence(message: &str) -> String {
     text
 }
 
+/// Turns the name of a setting, such as `recover.api_url`, into a label.
+pub(crate) fn setting_label(name: &str) -> String {
+    let words = name.split(['.', '_']).map(|word| match word {
+        "api" | "tls" | "ttl" | "url" => word.to_uppercase(),
+        _ => word.to_owned(),
+    });
+    let sentence = to_sentence(&words.collect::<Vec<_>>().join(" "));
+    sentence.trim_end_matches('.').to_owned()
+}
+
 /// Returns the name that the API gives a value of an enum, or an empty string for `None`.
 pub(crate) fn api_name(value: impl serde::Serialize) -> String {
     serde_json::json!(value).as_str().unwrap_or_default().into()

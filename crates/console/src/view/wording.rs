@@ -3,94 +3,16 @@
 //! The API validates with the code of `hookgate check`, whose messages name the keys of the file and the flags of commands.
 //! A test reads those messages from the source code, and fails if one needs an entry in [`PHRASES`].
 
+mod phrases;
+
 use hookgate_control::Finding;
+use hookgate_schema::api::{Access, ApiValue};
+use hookgate_schema::{DestinationSettings, SourceSettings};
 use maud::{Markup, html};
+use phrases::{LABELS, OPERATOR_PHRASES, PHRASES};
 
-use super::format::to_sentence;
-use crate::form::Section;
-
-/// Phrases with their replacements, which are applied in this order. `…` stands for the rest of the message.
-#[rustfmt::skip]
-const PHRASES: &[(&str, &str)] = &[
-    // Routes.
-    ("list the destinations, or write `to = []`…", "choose destinations, or turn on `drop`"),
-    ("`to = []` does not keep", "dropping does not keep"),
-    ("a route's `to` list", "a route's destinations"),
-    ("add [[tenants.…", "add a route for this source, which may also drop its events"),
-    ("move this route to [[tenants.…", "add the route to that tenant instead"),
-    ("add a destination under [tenants.…", "add a destination to this tenant, or choose a global one"),
-    (", or move the route to the global [[routes]]", ""),
-    (" in [worker] or in [tenants.…", " in the configuration file, or add a route for all types"),
-    ("in the tenant's routing settings or in a route's form", "in a route's form"),
-    // Destinations.
-    (", or add `--allow-private` to `--to`", ""),
-    ("write a list such as [404, 409]…", "enter statuses such as 404, 409 or 3xx"),
-    (" with a reference such as \"env:NAME\"", ""),
-    ("give the path of a file, or a reference…", "ask an operator to move it to a file"),
-    ("move it to `url` in [databases.…", "only the configuration file can define a database destination"),
-    ("move the destination to hookgate.toml…", "ask an operator to run the worker with a sandbox"),
-    ("set the URL to which events are posted, or set `database`", "enter the URL to which events are posted"),
-    ("use `hookgate destinations test`…", "an operator can test it on the command line"),
-    // Sources.
-    ("write it as key_hosts…", "enter the hosts that the provider allows"),
-    ("write it as secrets.…", ""),
-    ("write it as options.…", ""),
-    ("; or set `repeat` to…", ", or choose a value for `repeat`"),
-    ("the destination's `secrets`", "the destination's signing secret"),
-    ("send the secret's value, or with an admin token…", "enter the secret's value"),
-    ("a reference must be `env:NAME`…", "a reference must name a variable or a file"),
-    ("store only the secret itself…", "enter only the secret itself"),
-    ("`hookgate send` repeats this test; ", ""),
-    ("; `hookgate plugin inspect…", ""),
-    ("`hookgate providers` lists…", "choose a provider from the list, or upload its plugin"),
-    // Templates, whose variables have the names of keys.
-    ("`body`, `headers` and `event`", "body, headers and event"),
-    // Plugins.
-    ("add `?force=true`", "turn on `force`"),
-    ("use that name in the path", "enter that name"),
-    ("build it with `hookgate plugin build…", "upload the component that the plugin's build produces"),
-    ("; to allow plugins that need a runtime…", "; only an operator can allow plugins that need a runtime"),
-    (", as `curl --upload-file` does", ""),
-    // Tenants.
-    ("wait until its `reserved_until`", "wait until the reservation ends"),
-    ("when its queue no longer has `moving`", "when the move has finished"),
-    // The gateway's configuration, which no form changes.
-    ("add a [history] section…", "ask an operator to turn the history on"),
-    ("without `[history]`", "while the history is off"),
-    ("add a [payloads] section…", "ask an operator to configure a payload store"),
-    ("add [queue.sqs.separate.…", "ask an operator to configure the queue"),
-    ("remove `destinations = false`…", "ask an operator to allow destinations"),
-    ("turn it on with `hookgate migrate`", "ask an operator to turn it on"),
-    ("set `parking.table` or…", "ask an operator to configure a shared parking store"),
-    ("the limits in `[plugins]`", "the gateway's limits for plugins"),
-    ("`server.max_body`", "the gateway's maximum body size"),
-    ("`server.trusted_proxies`", "the gateway's list of trusted proxies"),
-    ("`history.retention`", "the gateway's retention"),
-    // A form has fields instead of keys.
-    ("remove this key", "clear this field"),
-    ("omit this key", "clear this field"),
-    ("set this key", "set this field"),
-    ("the other keys of", "the other fields of"),
-];
-
-/// The labels of keys that are mentioned outside their form, or that stand for a section.
-const LABELS: [(&str, &str); 15] = [
-    ("allow_private", "Allow a loopback or private address"),
-    ("basic_auth", "Basic authentication"),
-    ("field", "JSON field"),
-    ("oauth2", "OAuth2 client credentials"),
-    ("q", "Find"),
-    ("request", "Request"),
-    ("search", "Searchable fields"),
-    ("since", "From"),
-    ("text", "Text in the body"),
-    ("to", "Destinations"),
-    ("type", "Event type"),
-    ("unmatched", "Unmatched types"),
-    ("until", "Until"),
-    ("url", "URL"),
-    ("when", "Filter"),
-];
+use super::format::{setting_label, to_sentence};
+use crate::form::{self, Section};
 
 /// The words after which a name in backticks is the name of something else, even if a key has the same one.
 const NOUNS: &str = "plugin, provider of, route, destination, source, tenant, queue, role, option, setting, variable, filter, \
@@ -103,29 +25,83 @@ pub(crate) struct Wording<'a> {
     pub field: &'a str,
 }
 
+fn replace_phrases(message: &str) -> String {
+    let mut message = message.to_owned();
+    for (phrase, replacement) in PHRASES {
+        if let Some(start) = phrase.strip_suffix('…') {
+            if let Some(position) = message.find(start) {
+                message.replace_range(position.., replacement);
+            }
+        } else {
+            message = message.replace(phrase, replacement);
+        }
+    }
+    message
+}
+
+/// Returns whether only an admin may set this key of a source or a destination.
+fn is_admin_key(key: &str) -> bool {
+    let kinds = [SourceSettings::KIND, DestinationSettings::KIND];
+    let mut fields = kinds.into_iter().filter_map(|kind| kind.field(key));
+    fields.any(|field| field.access == Access::Admin)
+}
+
+/// Names a setting of another object, whose path is `tenants.TENANT.sources.SOURCE.KEY`.
+fn other_object_label(path: &str) -> String {
+    match path.splitn(5, '.').collect::<Vec<_>>()[1..] {
+        [tenant, kind, name, ref key @ ..] => {
+            let object = format!(
+                "{} {tenant}/{name}",
+                setting_label(kind.trim_end_matches('s'))
+            );
+            match key.first() {
+                Some(key) => format!(
+                    "{object}, “{}”",
+                    setting_label(key.trim_start_matches("options."))
+                ),
+                None => object,
+            }
+        }
+        ref names => format!("Tenant {}", names.join(", ")),
+    }
+}
+
 impl<'a> Wording<'a> {
-    fn input_label(self, name: &str) -> Option<&'a str> {
-        let mut inputs = self.sections.iter().flat_map(|section| &section.inputs);
-        let matching_input = inputs.find(|input| input.name() == name)?;
-        Some(matching_input.label.as_str())
+    /// Returns the label of a key's input. The key may be relative to any table that contains the field.
+    fn input_label(self, key: &str) -> Option<&'a str> {
+        let tables = self
+            .field
+            .rmatch_indices('.')
+            .map(|(end, _)| &self.field[..=end]);
+        let names = tables
+            .chain(["", "options.", "secrets."])
+            .map(|table| format!("{table}{key}"));
+        // `key_forms` has an input for each secret.
+        let secret = self.field.strip_prefix("secrets.");
+        let mut names = names.chain(secret.map(|secret| format!("{key}.{secret}")));
+        let input = names
+            .find_map(|name| form::inputs(self.sections).find(|input| input.name() == name))?;
+        Some(&input.label)
     }
 
-    /// Returns the label of a key, which may be relative to the table of the field.
     fn label(self, key: &str) -> Option<&'a str> {
-        let table = self.field.rsplit_once('.').map_or("", |(table, _)| table);
-        let names = [
-            format!("{table}.{key}"),
-            key.to_owned(),
-            format!("options.{key}"),
-            format!("secrets.{key}"),
-        ];
-        let form_label = names.iter().find_map(|name| self.input_label(name));
-        form_label.or_else(|| {
-            LABELS
-                .iter()
-                .find(|(name, _)| *name == key)
-                .map(|(_, label)| *label)
-        })
+        let general_label = LABELS.iter().find(|(name, _)| *name == key);
+        self.input_label(key)
+            .or(general_label.map(|(_, label)| *label))
+    }
+
+    fn needs_operator(self, key: &str) -> bool {
+        is_admin_key(key) && self.input_label(key).is_none()
+    }
+
+    /// Returns a finding's hint, unless the visitor cannot follow it because the form has no input for its field.
+    pub fn hint(self, finding: &Finding) -> Option<&str> {
+        let key = self.field.split(['.', '[']).next().unwrap_or_default();
+        let has_input = form::inputs(self.sections).any(|input| input.path[0] == key);
+        if !self.sections.is_empty() && is_admin_key(key) && !has_input {
+            return Some("ask an operator to change this setting");
+        }
+        finding.hint.as_deref()
     }
 
     /// Returns the label of the field, or else its name in words. The header of a precondition has neither.
@@ -134,12 +110,10 @@ impl<'a> Wording<'a> {
         match self.label(name) {
             Some(label) => label.to_owned(),
             None if name.is_empty() || name.starts_with("If-") => String::new(),
-            // This is a label already, or the path of another object.
-            None if name.contains([' ', '/']) || name.starts_with("tenants.") => name.to_owned(),
-            None => {
-                let words = name.trim_start_matches("options.").replace(['.', '_'], " ");
-                to_sentence(&words).trim_end_matches('.').to_owned()
-            }
+            // This is a label already.
+            None if name.contains([' ', '/']) => name.to_owned(),
+            None if name.starts_with("tenants.") => other_object_label(name),
+            None => setting_label(name.trim_start_matches("options.")),
         }
     }
 
@@ -154,8 +128,13 @@ impl<'a> Wording<'a> {
         let follows_word = |word: &str| text.ends_with(&format!("{word} "));
         let is_other_name = NOUNS.split(", ").any(follows_word);
         let is_advice = text.ends_with("set ");
+        let needs_operator = is_advice && self.needs_operator(key);
+        if needs_operator {
+            text.insert_str(text.len() - "set ".len(), "ask an operator to ");
+        }
         let name = match self.label(key) {
             Some(label) if !is_other_name => format!("“{label}”"),
+            _ if needs_operator => format!("“{}”", setting_label(key)),
             _ if assignment.is_some() => format!("the setting `{key}`"),
             _ => format!("`{key}`"),
         };
@@ -173,13 +152,9 @@ impl<'a> Wording<'a> {
 
     /// Returns a message with labels instead of keys. Values keep their backticks.
     pub fn reword(self, message: &str) -> String {
-        let mut message = message.to_owned();
-        for (phrase, replacement) in PHRASES {
-            if let Some(start) = phrase.strip_suffix('…') {
-                if let Some(position) = message.find(start) {
-                    message.replace_range(position.., replacement);
-                }
-            } else {
+        let mut message = replace_phrases(message);
+        for (key, phrase, replacement) in OPERATOR_PHRASES {
+            if message.contains(phrase) && self.needs_operator(key) {
                 message = message.replace(phrase, replacement);
             }
         }
@@ -208,6 +183,29 @@ impl<'a> Wording<'a> {
         let text = to_sentence(&text);
         html! { @for (plain, quoted) in split_quoted(&text) { (plain) @if let Some(value) = quoted { code { (value) } } } }
     }
+
+    /// Like [`Self::show`], for the texts of a provider's manifest, which name keys without backticks.
+    pub fn show_help(self, help: &str) -> Markup {
+        let mut text = String::new();
+        for word in replace_phrases(help).split_inclusive(' ') {
+            let key = word.trim_matches([' ', '(', ')', ',', '.', ':', ';']);
+            // A provider's option may have the name of a source's key.
+            let field = if text.ends_with("source's ") {
+                ""
+            } else {
+                self.field
+            };
+            let label = Self { field, ..self }.input_label(key);
+            let replacement = match label {
+                _ if !key.contains('_') => key.to_owned(),
+                Some(label) => format!("“{label}”"),
+                None if is_admin_key(key) || self.label(key).is_some() => format!("`{key}`"),
+                None => key.to_owned(),
+            };
+            text.push_str(&word.replacen(key, &replacement, 1));
+        }
+        self.show(&text)
+    }
 }
 
 /// Splits a message into pieces of plain text, each with the text in backticks that follows it.
@@ -234,11 +232,11 @@ pub(crate) fn with_labels(sections: &[Section], findings: &[Finding]) -> Vec<Fin
         Finding {
             field: wording.field_label(),
             message: wording.reword(&finding.message),
-            hint: finding.hint.as_deref().map(|hint| wording.reword(hint)),
+            hint: wording.hint(finding).map(|hint| wording.reword(hint)),
         }
     };
     findings.iter().map(with_input_labels).collect()
 }
 
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;

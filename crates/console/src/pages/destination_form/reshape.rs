@@ -2,9 +2,8 @@
 
 use serde_json::Value;
 
-use super::{input, secret_entries, select};
+use super::{breaker_inputs, input, oauth2_inputs, pem_input, proxy_input, secret_entries, select};
 use crate::form::{Input, InputKind, Section};
-use crate::visit::Visit;
 
 pub(super) fn refetch_section(settings: &Value) -> Section {
     let mut inputs = vec![
@@ -26,12 +25,24 @@ pub(super) fn refetch_section(settings: &Value) -> Section {
             "refetch.allow_private",
             "Allow refetching from a private address",
         ),
+        input("refetch.basic_auth.user", "Refetch user"),
+        input("refetch.basic_auth.password", "Refetch password"),
     ]);
+    let label = |label: &str| format!("Refetch: {}", label.to_lowercase());
+    inputs.extend(oauth2_inputs("refetch.", label));
+    inputs.extend([
+        pem_input(
+            "refetch.certificate_authorities",
+            "Refetch certificate authorities",
+        ),
+        proxy_input("refetch.proxy", "Refetch proxy"),
+    ]);
+    inputs.extend(breaker_inputs("refetch.", label));
     Section::collapsed("Refetch", inputs)
 }
 
-pub(super) fn transform_section(visit: &Visit) -> Section {
-    let name = if visit.is_admin() {
+pub(super) fn transform_section(is_admin: bool) -> Section {
+    let name = if is_admin {
         input("transform", "Transform to run")
             .help("Enter redact, split, or the path of a WebAssembly file.")
     } else {

@@ -11,16 +11,15 @@ const MESSAGE_SOURCE_PATHS: &str = "
     control/src/operations control/src/problem.rs control/src/time.rs control/src/api/route_change.rs
     template/src/validation.rs destinations/src/http/error.rs plugin-host/src/crypto/key.rs plugin-host/src/sandbox.rs providers/src/uploads.rs
     service/src/api/host settings/src/limits.rs settings/src/loops.rs settings/src/policy.rs settings/src/senders.rs
-    settings/src/sources.rs settings/src/sources settings/src/validate/public_url.rs settings/src/validate/sources.rs
+    settings/src/accounts.rs settings/src/recover.rs settings/src/sources.rs settings/src/sources settings/src/validate/public_url.rs settings/src/validate/sources.rs
     worker/src/config/coverage.rs worker/src/config/destination.rs worker/src/config/http.rs worker/src/config/http
     worker/src/config/kafka.rs worker/src/config/pattern_lint.rs worker/src/config/reshape.rs worker/src/config/routes.rs";
 
 /// The starts of the texts in those files that concern only the file, or are only the end of a message.
-const EXEMPT_PREFIXES: [&str; 6] = [
+const EXEMPT_PREFIXES: [&str; 5] = [
     "move it to [limits]",
     "name the workers' table",
     "waiting and parked events count against no",
-    "omit `--role`",
     "secrets.{} = ",
     "options.{} = ",
 ];
@@ -55,6 +54,22 @@ fn literals(path: &Path) -> Vec<String> {
         .collect()
 }
 
+/// Returns the messages and hints in files and directories of `crates`, whose paths are separated by blanks.
+pub(crate) fn messages(paths: &str) -> Vec<String> {
+    let crates = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
+    let all_literals = paths
+        .split_whitespace()
+        .flat_map(|path| literals(&crates.join(path)));
+    let mut messages = Vec::new();
+    for literal in all_literals {
+        messages.extend(literal.split("\\nhint: ").map(str::to_owned));
+    }
+    messages.retain(|text| {
+        text.contains(' ') && !EXEMPT_PREFIXES.iter().any(|start| text.starts_with(start))
+    });
+    messages
+}
+
 fn has_foreign_syntax(text: &str) -> bool {
     let has_section = text
         .split('[')
@@ -70,27 +85,24 @@ fn has_foreign_syntax(text: &str) -> bool {
         ".toml",
         "this key",
         "?force",
+        "`echo ",
     ];
-    has_section || syntax_markers.iter().any(|mark| text.contains(mark))
+    let tables = "api history parking payloads plugins queue retry server store worker";
+    let has_path = tables
+        .split(' ')
+        .any(|table| text.contains(&format!("`{table}.")));
+    has_section || has_path || syntax_markers.iter().any(|mark| text.contains(mark))
 }
 
 #[test]
 fn messages_shown_in_forms_contain_no_toml_syntax_or_command_line_flags() {
-    let crates = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
-    let paths = MESSAGE_SOURCE_PATHS
-        .split_whitespace()
-        .map(|path| crates.join(path));
-    let all_literals: Vec<_> = paths.flat_map(|path| literals(&path)).collect();
+    let all_messages = messages(MESSAGE_SOURCE_PATHS);
     let wording = Wording {
         sections: &[],
         field: "any",
     };
-    let unreworded_messages: Vec<_> = all_literals
+    let unreworded_messages: Vec<_> = all_messages
         .iter()
-        .flat_map(|literal| literal.split("\\nhint: "))
-        .filter(|text| {
-            text.contains(' ') && !EXEMPT_PREFIXES.iter().any(|start| text.starts_with(start))
-        })
         .map(|text| {
             wording
                 .show(text)
@@ -101,7 +113,7 @@ fn messages_shown_in_forms_contain_no_toml_syntax_or_command_line_flags() {
         .filter(|text| has_foreign_syntax(text))
         .collect();
     assert!(
-        all_literals
+        all_messages
             .iter()
             .any(|text| text.contains("--allow-private"))
     );
@@ -133,8 +145,12 @@ fn keys_become_labels_and_values_become_code() {
             "Set “Maximum age” to <code>5m</code>.",
         ),
         (
-            "set `keep_signature = true`",
-            "Turn on the setting <code>keep_signature</code>.",
+            "set `is_fast = true`",
+            "Turn on the setting <code>is_fast</code>.",
+        ),
+        (
+            "set `content_ttl` to a day",
+            "Ask an operator to set “Content TTL” to a day.",
         ),
         ("this key requires `token`", "This field requires “Token”."),
         (
@@ -168,4 +184,30 @@ fn a_field_without_an_input_is_named_in_words() {
         ["to[1]", "options.ordering_key", "Event type", "If-Match"].map(label_for_field),
         ["Destinations", "Ordering key", "Event type", ""]
     );
+}
+
+#[test]
+fn a_field_of_another_object_is_named_in_words() {
+    let wording = Wording {
+        sections: &[],
+        field: "tenants.acme.sources.shop.options.id",
+    };
+    assert_eq!(wording.field_label(), "Source acme/shop, “Id”");
+}
+
+#[test]
+fn a_finding_about_a_key_that_the_visitor_may_not_set_refers_to_an_operator() {
+    let finding = Finding {
+        field: "claim_ttl".into(),
+        message: "the time is too short".into(),
+        hint: Some("use a longer time".into()),
+    };
+    for (key, hint) in [
+        ("claim_ttl", "use a longer time"),
+        ("max_age", "ask an operator to change this setting"),
+    ] {
+        let sections = [Section::open([Input::new(&[key], "", InputKind::Text)])];
+        let reworded = with_labels(&sections, std::slice::from_ref(&finding));
+        assert_eq!(reworded[0].hint.as_deref(), Some(hint));
+    }
 }
