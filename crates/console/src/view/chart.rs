@@ -21,7 +21,7 @@ pub(crate) struct Chart {
     pub title: &'static str,
     pub series: &'static [Series],
     pub format: fn(u64) -> String,
-    /// Whether the series are stacked bars, and not lines.
+    /// Whether the series are stacked bars of counts, and not lines of durations in milliseconds.
     pub is_stacked: bool,
 }
 
@@ -29,6 +29,22 @@ pub(crate) struct Chart {
 fn axis_top(largest: u64) -> u64 {
     let power_of_ten = 10_u64.pow(largest.max(1).ilog10());
     (largest.max(1).div_ceil(power_of_ten) * power_of_ten).next_multiple_of(2)
+}
+
+/// Returns the top of an axis of durations. It and its half are whole numbers of the unit in which both are shown.
+fn duration_axis_top(largest: u64) -> u64 {
+    const DAY: u64 = 86_400_000;
+    const TOPS: [(u64, &[u64]); 4] = [
+        (1, &[2, 4, 10, 20, 40, 60, 100, 200, 400, 600, 800]),
+        (1000, &[2, 4, 6, 10, 20, 40, 60, 100]),
+        (60_000, &[4, 6, 10, 20, 40, 60, 100]),
+        (3_600_000, &[4, 6, 12, 24]),
+    ];
+    let mut tops = TOPS
+        .iter()
+        .flat_map(|(unit, counts)| counts.iter().map(move |count| count * unit));
+    tops.find(|top| *top >= largest)
+        .unwrap_or_else(|| axis_top(largest.div_ceil(DAY)).max(4) * DAY)
 }
 
 impl Chart {
@@ -90,7 +106,12 @@ impl Chart {
                 self.values(counts).max().unwrap_or(0)
             }
         });
-        let top = axis_top(heights.max().unwrap_or(0));
+        let largest = heights.max().unwrap_or(0);
+        let top = if self.is_stacked {
+            axis_top(largest)
+        } else {
+            duration_axis_top(largest)
+        };
         let width = steps.len() as u64 * STEP_WIDTH;
         let is_long = steps
             .last()
@@ -106,7 +127,7 @@ impl Chart {
                     }
                 }
                 div.plot {
-                    div.y-axis aria-hidden="true" { @for value in [top, top / 2, 0] { span { ((self.format)(value)) } } }
+                    div.y-axis aria-hidden="true" { @for value in [top, top / 2] { span { ((self.format)(value)) } } span { "0" } }
                     svg viewBox={ "0 0 " (width) " " (HEIGHT) } preserveAspectRatio="none" role="img" aria-label={ (self.title) " over time. " (self.describe(&activity.total)) } {
                         path.grid d={ "M0 0H" (width) "M0 " (HEIGHT / 2) "H" (width) "M0 " (HEIGHT) "H" (width) } {}
                         @for series in self.series.iter().filter(|_| !self.is_stacked) {
@@ -144,6 +165,23 @@ pub(crate) fn queue_gauge(queue: &QueueStatus) -> Markup {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::view::format::duration;
+
+    #[test]
+    fn an_axis_of_durations_has_exact_labels_in_one_unit() {
+        for (largest, labels) in [
+            (0, ["1 ms", "2 ms"]),
+            (950, ["1 s", "2 s"]),
+            (61_000, ["50 s", "100 s"]),
+            (170_000, ["2 min", "4 min"]),
+            (7_000_000, ["2 h", "4 h"]),
+            (90_000_000, ["2 days", "4 days"]),
+            (1_000_000_000, ["10 days", "20 days"]),
+        ] {
+            let top = duration_axis_top(largest);
+            assert_eq!([top / 2, top].map(duration), labels);
+        }
+    }
 
     #[test]
     fn the_axis_maximum_covers_all_values_and_has_an_integer_midpoint() {
