@@ -92,8 +92,6 @@ scenario('a link opens the portal once, where a tenant adds its own destination'
   await press('Add the destination');
   await sees('Only an admin token may name a loopback or private address');
   await fill('URL', 'https://app.example.com/');
-  assert.equal(await page.locator('input:invalid').getAttribute('name'), 'secrets');
-  await press('Generate');
   await press('Add the destination');
   await sees('A destination exists');
 

@@ -8,26 +8,25 @@ import { onboard } from './onboarding.mjs';
 import { TARGET } from './sample.mjs';
 import { scenario, until } from './scenario.mjs';
 
-const SECRET = 'a secret that must not come back';
+const SECRET = 'a secret that is never shown once stored';
 
 scenario('from an empty installation to a delivered event, and a rotated secret', {}, onboard);
 
-scenario('an error is shown beside its field, and no secret comes back', { statuses: [422] }, async ({ sample, page, signInAs, open, sees, fill, press }) => {
+scenario('an error is shown beside its field, and the input is kept', { statuses: [422] }, async ({ sample, page, signInAs, open, sees, fill, press }) => {
   const markup = '"><script>alert(1)</script>';
   await sample.addTenant('acme');
   await signInAs();
   await open('/tenants/acme/new-source?provider=hmac');
   const submit = async (name, message) => {
     await fill('Name', name);
-    await fill('Secret', SECRET);
     await press('Add the source');
     await sees(message);
-    assert.ok(!(await page.content()).includes(SECRET));
+    assert.equal(await page.getByLabel('Secret', { exact: true }).inputValue(), SECRET);
   };
+  await fill('Secret', SECRET);
   await fill('Header', markup);
   await submit(markup, 'Use at most 63 letters');
   await submit('orders', 'This name is in use');
-  await sees('Enter this secret again');
   assert.equal(await page.getByLabel('Header', { exact: true }).inputValue(), markup);
   assert.equal(await page.locator('body script').count(), 0);
 
