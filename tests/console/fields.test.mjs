@@ -177,3 +177,32 @@ scenario('badges, long names and long errors stay within their rows', {}, async 
     assert.ok(Math.max(...heights) < 350, `the rows are ${heights} pixels tall`);
   }
 });
+
+scenario('the portal offers to edit only what it may change', { statuses: [403] }, async (visit) => {
+  const { sample, page, open, sees } = visit;
+  await sample.addTenant('acme');
+  await sample.share('acme');
+  await sample.api('PUT', 'tenants/acme/destinations/own', { url: 'https://example.com/' });
+  await sample.api('PUT', 'tenants/acme/routes/qualified', { to: ['acme/own'] });
+  await openPortal(visit);
+  for (const [path, links] of [['sources/orders', 0], ['destinations/app', 0], ['destinations/own', 1], ['routes', 1]]) {
+    await open(`/tenants/acme/${path}`);
+    assert.equal(await page.locator('a[href$="/edit"], a[href*="/rotate"]').count(), links, path);
+  }
+  for (const path of ['destinations/app/edit', 'sources/orders/rotate?secret=secret']) {
+    await open(`/tenants/acme/${path}`);
+    await sees('Ask an operator to change it');
+  }
+});
+
+scenario("a form ignores the case of a tenant's name", {}, async (visit) => {
+  const { sample, page, signInAs, open, fill } = visit;
+  await sample.api('PUT', 'tenants/acme', {});
+  await signInAs();
+  await open('/new-token');
+  await fill('Name', 'Support');
+  await page.getByLabel('Role', { exact: true }).selectOption('tenant');
+  await fill('Tenant', 'Acme');
+  await submit(visit, 'Add the token');
+  assert.equal((await sample.api('GET', 'tokens')).items[0].tenant, 'acme');
+});

@@ -127,7 +127,11 @@ impl Fields {
     fn push(&mut self, name: String, value: &str) {
         // A value that was copied from a file may start with a byte order mark.
         let value = value.trim_matches(|c: char| c.is_whitespace() || c == '\u{feff}');
-        if !value.is_empty() {
+        if name == "tenant" {
+            // The names of tenants have no capital letters.
+            self.pairs
+                .extend((!value.is_empty()).then(|| (name, value.to_lowercase())));
+        } else if !value.is_empty() {
             self.pairs.push((name, value.replace("\r\n", "\n")));
         }
     }

@@ -1,8 +1,11 @@
 //! Generic forms of the API's lists and objects, for which `hookgate-control` has one type per route.
 
-use hookgate_control::{Finding, Gap, ManagedBy, TextScan};
+use axum::http::StatusCode;
+use hookgate_control::{Finding, Gap, TextScan};
 use serde::Deserialize;
 use serde::de::IgnoredAny;
+
+use crate::client::{Problem, Result};
 
 #[derive(Deserialize)]
 pub(crate) struct List<T> {
@@ -20,7 +23,19 @@ pub(crate) struct List<T> {
 pub(crate) struct TenantObject<S = IgnoredAny> {
     pub name: String,
     pub url: Option<String>,
-    pub managed_by: ManagedBy,
+    /// Whether the visitor may change it.
+    pub editable: bool,
     pub settings: S,
     pub warnings: Vec<Finding>,
+}
+
+impl<S> TenantObject<S> {
+    /// Fails instead of showing a form that the API would reject.
+    pub fn require_editable(&self) -> Result<()> {
+        if self.editable {
+            return Ok(());
+        }
+        let message = "the configuration file defines this, or it has settings that need an admin";
+        Err(Problem::new(StatusCode::FORBIDDEN, message).with_hint("ask an operator to change it"))
+    }
 }

@@ -39,7 +39,7 @@ impl<'a> NamedAccount<'a> {
         let named_account = Self {
             tenant: match (visit.fields.get("tenant"), &visit.tenant) {
                 (None, Some(tenant)) => tenant.clone(),
-                _ => required_field("tenant")?.to_lowercase(),
+                _ => required_field("tenant")?.to_owned(),
             },
             source: required_field("source")?,
             account: required_field("account")?,

@@ -38,7 +38,7 @@ fn chosen_tenant(visit: &Visit) -> Option<String> {
     visit
         .tenant
         .clone()
-        .or(visit.fields.get("tenant").map(str::to_lowercase))
+        .or(visit.fields.get("tenant").map(str::to_owned))
 }
 
 fn api_filter<'a>(visit: &'a Visit, tenant: Option<&'a str>) -> Vec<(&'static str, &'a str)> {

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use hookgate_control::{
-    Backlog, BacklogList, DestinationStatus, Health, LatestResults, ListedProblem, ManagedBy,
+    Backlog, BacklogList, DestinationStatus, Health, LatestResults, ListedProblem,
     ProblemKind, TestResult,
 };
 use hookgate_schema::DestinationSettings;
@@ -330,7 +330,7 @@ pub(crate) async fn show(visit: Arc<Visit>) -> Result<Reply> {
     let actions = html! {
         a.button href=(with_query(&visit.link("/events"), &destination_filter)) { "Events" }
         @if visit.can_act() {
-            @if object.is_some_and(|object| object.managed_by == ManagedBy::Api) { a.button href={ (url) "/edit" } { "Edit" } }
+            @if object.is_some_and(|object| object.editable) { a.button href={ (url) "/edit" } { "Edit" } }
             @if can_test { (action_button(&url, "test", "Send a test event", "", &[])) }
             @if destination.is_paused { (action_button(&url, "resume", "Resume", "primary", &[])) } @else { (action_button(&url, "pause", "Pause", "", &[])) }
         }

@@ -101,6 +101,7 @@ async fn load_draft<F: ObjectForm>(visit: &Visit) -> Result<Draft> {
             &object_path::<F>(&visit.object),
         ));
         let (object, etag) = read_request.await?;
+        object.require_editable()?;
         (draft.settings, draft.etag) = (object.settings, Some(etag));
     }
     F::describe(visit, &mut draft).await?;

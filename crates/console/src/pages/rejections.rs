@@ -9,8 +9,9 @@ use super::page_target;
 use crate::client::{Problem, Result};
 use crate::model::List;
 use crate::view::components::{empty_state, field, pager, table};
-use crate::view::format::{time, to_sentence};
+use crate::view::format::time;
 use crate::view::layout::{Page, Reply};
+use crate::view::wording::Wording;
 use crate::visit::{Visit, encode_path_segment, with_query};
 
 /// The fields of a diagnosis, with their labels.
@@ -29,7 +30,7 @@ fn advice(rejection: &RejectedDelivery) -> &'static str {
             "Check that the provider signs its webhooks, and that the source names this provider."
         }
         ("stale", _) => {
-            "Check the clocks, or raise the source's max_age if the provider retries with an old signature."
+            "Check the clocks, or raise the source's “Maximum age of a signature” if the provider retries with an old signature."
         }
         ("address", _) => {
             "If this is one of the provider's addresses, add it to the source's allowed addresses."
@@ -59,7 +60,7 @@ fn cause(rejection: &RejectedDelivery) -> &str {
 fn render_diagnosis(rejection: &RejectedDelivery) -> Markup {
     html! {
         p.hint { @match &rejection.hint {
-            Some(hint) => bdi { (to_sentence(&format!("the signature would match {hint}"))) },
+            Some(hint) => bdi { (Wording::default().show(&format!("the signature would match {hint}"))) },
             None => (advice(rejection)),
         } }
         @if let Some(sender) = &rejection.sender { p.muted { "Sender: " (sender) } }
@@ -77,7 +78,7 @@ fn render_row(visit: &Visit, rejection: &RejectedDelivery) -> Markup {
     html! {
         tr {
             td.wide {
-                a href=(url) { strong { bdi { (cause(rejection)) } } }
+                a href=(url) { strong { bdi { (Wording::default().reword(cause(rejection)).replace('`', "")) } } }
                 (render_diagnosis(rejection))
             }
             td data-label="Response" { span.badge.bad { (rejection.status) " " (rejection.kind) } }
@@ -151,7 +152,7 @@ pub(crate) async fn show(visit: Arc<Visit>) -> Result<Reply> {
     let body = html! {
         div.columns {
             section.card {
-                h2 { bdi { (to_sentence(cause(&rejection))) } }
+                h2 { bdi { (Wording::default().show(cause(&rejection))) } }
                 (render_diagnosis(&rejection))
                 @if !rejection.is_diagnosed { p.muted { "Too many rejections of this kind arrived to diagnose this one." } }
             }

@@ -37,11 +37,11 @@ fn patterns(setting: &Value) -> Vec<&str> {
     values.iter().filter_map(Value::as_str).collect()
 }
 
-fn render_row(visit: &Visit, route: &TenantObject<RouteSettings>, can_edit: bool) -> Markup {
+fn render_row(visit: &Visit, route: &TenantObject<RouteSettings>) -> Markup {
     let pattern = |setting: &Option<Patterns>| html! { @if let Some(all) = setting { @for pattern in all.as_slice() { code { bdi { (pattern) } } " " } } @else { span.muted { "Any" } } };
     html! {
         tr {
-            td { @if can_edit { a href=(visit.link(&format!("/routes/{}/edit", encode_path_segment(&route.name)))) { (route.name) } } @else { (route.name) } }
+            td { @if route.editable { a href=(visit.link(&format!("/routes/{}/edit", encode_path_segment(&route.name)))) { (route.name) } } @else { (route.name) } }
             td data-label="Source" { (pattern(&route.settings.source)) }
             td data-label="Type" { (pattern(&route.settings.r#type)) }
             td.wide data-label="Filter" { @if let Some(when) = &route.settings.when { code { bdi { (when) } } } @else { span.muted { "None" } } }
@@ -74,7 +74,7 @@ pub(crate) async fn list(visit: Arc<Visit>) -> Result<Reply> {
             } @else if routes.items.is_empty() {
                 (empty_state("There are no routes yet", "A route sends the events that match it to destinations. Add one before the first event arrives."))
             } @else {
-                (table(&["Name", "Source", "Event type", "Filter", "Destinations"], html! { @for route in &routes.items { (render_row(&visit, route, can_edit)) } }))
+                (table(&["Name", "Source", "Event type", "Filter", "Destinations"], html! { @for route in &routes.items { (render_row(&visit, route)) } }))
             }
         }
         p.muted { "An event goes to the destinations of all routes that match it, including the operator's routes for all tenants. " (unmatched) }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use axum::http::StatusCode;
-use hookgate_control::{Event, Health, ManagedBy, RejectedDelivery, TestDelivery};
+use hookgate_control::{Event, Health, RejectedDelivery, TestDelivery};
 use hookgate_schema::SourceSettings;
 use hookgate_schema::api::Secret;
 use maud::{Markup, html};
@@ -11,6 +11,7 @@ use serde_json::json;
 
 use super::schema_form::label;
 use super::silence;
+use super::source_form::rotation::removal_button;
 use super::source_form::{provider, provider_notes};
 use super::{events, recovery, rejections};
 use crate::client::{Problem, Result};
@@ -62,7 +63,7 @@ async fn render_recent_deliveries(visit: &Visit) -> Result<Markup> {
 pub(crate) async fn show(visit: Arc<Visit>) -> Result<Reply> {
     let path = format!("/sources/{}", encode_path_segment(&visit.object));
     let source: TenantObject<SourceSettings> = visit.get(&path).await?;
-    let can_edit = visit.can_act() && source.managed_by == ManagedBy::Api;
+    let can_edit = source.editable;
     let plugin = source.settings.plugin.unwrap_or_default();
     let secrets = source.settings.secrets.unwrap_or_default();
     let provider = provider(&visit, &plugin).await;
@@ -95,6 +96,7 @@ pub(crate) async fn show(visit: Arc<Visit>) -> Result<Reply> {
                         dd.row {
                             div { (secret_state(values)) }
                             @if can_edit {
+                                @for value in values { (removal_button(&visit, &secret.name, value)) }
                                 a.button href=(with_query(&format!("{url}/rotate"), &[("secret", &secret.name)])) { @if values.is_empty() { "Set…" } @else { "Rotate…" } }
                             }
                         }

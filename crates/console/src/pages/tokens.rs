@@ -155,7 +155,7 @@ pub(crate) async fn create(visit: Arc<Visit>) -> Result<Reply> {
     let fixed_settings = json!({ "role": "tenant", "tenant": visit.tenant });
     let mut settings = form::apply(&sections, &fixed_settings, &visit.fields)?;
     if let Some(tenant) = settings["tenant"].as_str() {
-        settings["tenant"] = tenant.to_lowercase().into();
+        settings["tenant"] = tenant.into();
     }
     let call = ApiCall::new(Method::POST, "/tokens").with_json(&settings);
     let new = match visit.client.send::<NewToken>(call).await {

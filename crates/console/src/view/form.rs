@@ -60,7 +60,7 @@ impl Control<'_> {
         html! {
             @if is_multiline {
                 textarea id=(self.id) name=(input.name()) rows=(value.lines().count().clamp(4, 24)) required[is_required] placeholder=(input.example)
-                    aria-describedby=(notes) aria-invalid=[invalid] autocomplete="off" spellcheck="false" { (value) }
+                    aria-describedby=(notes) aria-invalid=[invalid] data-secret[is_secret] autocomplete="off" spellcheck="false" { (value) }
             } @else {
                 input id=(self.id) name=(input.name()) type=(if is_masked { "password" } else { "text" }) value=(value) required[is_required]
                     placeholder=(input.example) aria-describedby=(notes) aria-invalid=[invalid]

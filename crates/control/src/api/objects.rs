@@ -92,6 +92,8 @@ macro_rules! object_routes {
                 $url: String,
             )?
             managed_by: ManagedBy,
+            /// Whether this token may change or delete the object. A tenant token may not if it has a setting that needs an admin.
+            editable: bool,
             settings: $settings,
             /// After a change: the problems that did not prevent it.
             warnings: Vec<Finding>,
@@ -111,6 +113,7 @@ macro_rules! object_routes {
                     tenant,
                     name,
                     managed_by: outcome.managed_by,
+                    editable: outcome.is_editable,
                     settings: outcome.value,
                     warnings: outcome.warnings,
                 }

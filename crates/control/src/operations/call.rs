@@ -81,6 +81,8 @@ pub(crate) struct Outcome<T> {
     pub managed_by: ManagedBy,
     pub etag: String,
     pub is_new: bool,
+    /// For a source, a destination or a route: whether the caller may change it.
+    pub is_editable: bool,
     pub warnings: Vec<Finding>,
 }
 
@@ -91,6 +93,7 @@ impl<T: Serialize> Outcome<T> {
             value,
             managed_by,
             is_new: false,
+            is_editable: false,
             warnings: Vec::new(),
         }
     }

@@ -19,8 +19,23 @@ use crate::store::audit::AuditRecord;
 /// The maximum number of a tenant's objects of one kind.
 const MAX_OBJECTS: usize = 100;
 
-fn visible_outcome<T: TenantObject>(actor: &Actor, object: T, managed_by: ManagedBy) -> Outcome<T> {
+fn may_change<T: TenantObject>(actor: &Actor, object: &T, document: &TenantDocument) -> bool {
+    match actor.role {
+        Role::Admin => true,
+        Role::Tenant => check_for_tenant(object, document).is_ok(),
+        Role::Viewer => false,
+    }
+}
+
+fn visible_outcome<T: TenantObject>(
+    actor: &Actor,
+    object: T,
+    document: &TenantDocument,
+    managed_by: ManagedBy,
+) -> Outcome<T> {
     let mut outcome = Outcome::new(object, managed_by);
+    outcome.is_editable =
+        managed_by == ManagedBy::Api && may_change(actor, &outcome.value, document);
     if actor.role == Role::Tenant {
         outcome.value = for_tenant(&outcome.value);
     } else if actor.role == Role::Viewer {
@@ -40,10 +55,9 @@ fn find_changeable_object<T: TenantObject>(
     name: &str,
 ) -> ApiResult<Option<T>> {
     let object = T::objects_mut(document).get(name).cloned();
-    if call.actor.role == Role::Tenant
-        && object
-            .as_ref()
-            .is_some_and(|object| check_for_tenant(object, document).is_err())
+    if object
+        .as_ref()
+        .is_some_and(|object| !may_change(&call.actor, object, document))
     {
         return Err(ApiError::forbidden(
             "",
@@ -66,7 +80,7 @@ impl Control {
         let (mut document, managed_by) = self.document(tenant)?;
         let objects = std::mem::take(T::objects_mut(&mut document)).into_iter();
         Ok(objects
-            .map(|(name, object)| (name, visible_outcome(actor, object, managed_by)))
+            .map(|(name, object)| (name, visible_outcome(actor, object, &document, managed_by)))
             .collect())
     }
 
@@ -80,7 +94,7 @@ impl Control {
         let object = T::objects_mut(&mut document)
             .remove(name)
             .ok_or_else(|| ApiError::not_found(T::NOUN))?;
-        Ok(visible_outcome(actor, object, managed_by))
+        Ok(visible_outcome(actor, object, &document, managed_by))
     }
 
     fn audit_object<T: TenantObject>(
@@ -139,6 +153,7 @@ impl Control {
                     managed_by: edit.outcome.managed_by,
                     etag: edit.outcome.etag,
                     is_new: edit.outcome.is_new,
+                    is_editable: edit.outcome.is_editable,
                     warnings: edit.outcome.warnings,
                 },
                 audit: edit.audit,
@@ -280,7 +295,7 @@ fn replace<T: TenantObject>(
         },
         outcome: Outcome {
             is_new: before.is_none(),
-            ..visible_outcome(&call.actor, object, ManagedBy::Api)
+            ..visible_outcome(&call.actor, object, document, ManagedBy::Api)
         },
         checked: Some(T::key_path(document, name)),
     })

@@ -59,6 +59,7 @@ fn plugin_outcome(
         },
         managed_by: ManagedBy::Api,
         is_new: false,
+        is_editable: false,
         warnings: Vec::new(),
     }
 }

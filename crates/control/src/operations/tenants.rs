@@ -168,6 +168,7 @@ impl Tenant {
             managed_by: self.managed_by,
             value: self,
             is_new: false,
+            is_editable: false,
             warnings: Vec::new(),
         }
     }

@@ -63,6 +63,7 @@ fn with_errors_at_value(
 async fn rotation_page(visit: &Visit, problem: Option<&Problem>) -> Result<Reply> {
     visit.require(visit.can_act())?;
     let source: TenantObject<SourceSettings> = visit.get(&source_path(visit)).await?;
+    source.require_editable()?;
     let plugin = source.settings.plugin.unwrap_or_default();
     let provider = provider(visit, &plugin).await?;
     let mut secrets = provider.secrets.iter();
