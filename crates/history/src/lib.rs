@@ -17,7 +17,7 @@
 //! | `store_thread` | Access to a store from asynchronous tasks |
 //! | `database` | The interface to a database, and its implementations for SQLite and PostgreSQL |
 //! | `repair` | Finds damage in the files, and copies their intact rows |
-//! | `key` | The keys by which records are ordered and found |
+//! | `key`, `term` | The keys by which records are ordered and found, and the text that a person searches for |
 //! | `payload` | The stored form of a message, and its display without signatures |
 //! | `settings`, `error` | The settings of `[history]`, and the error type |
 
@@ -34,6 +34,7 @@ pub mod repair;
 mod settings;
 mod store;
 mod store_thread;
+mod term;
 #[cfg(test)]
 mod tests;
 
@@ -49,6 +50,7 @@ pub use settings::{Connect, Connecting, HistorySettings, Location, Retention};
 pub use store::HistoryStore;
 pub use store::accounts::{ACCOUNT_FIELD, AccountEvents, EarlierCounts, SeenAccount};
 pub use store::activity::{Activity, EndpointHealth, Period};
+pub use store::find::Scan;
 pub use store::gaps::Gap;
 pub use store::partitions::Maintenance;
 pub use store::payloads::Payloads;
@@ -63,3 +65,4 @@ pub use store::search::{EventSummary, Filter, MAX_PAGE, Order, Page};
 pub use store::timeline::{MAX_TIMELINES, Timeline, TimelineEntry};
 pub use store::usage::TenantUsage;
 pub use store_thread::StoreThread;
+pub use term::SearchTerm;

@@ -108,6 +108,11 @@ pub(crate) fn message(stored: &[u8]) -> Result<Message> {
     Ok(Message { body, ..message })
 }
 
+/// Returns whether the value of a header or of a query parameter is never shown.
+pub(crate) fn is_masked(kept_names: &KeptNames, name: &str) -> bool {
+    kept_names.is_signature(name) || is_credential_name(name)
+}
+
 /// Returns the request, and a masker of its credentials for the responses that quote them.
 pub(crate) fn decode(stored: &[u8]) -> Result<(Payload, Masker)> {
     let (message, body) = split(stored)?;
@@ -123,7 +128,7 @@ pub(crate) fn decode(stored: &[u8]) -> Result<(Payload, Masker)> {
         }
     }
     let mut display_header = |name: &str, value: &str| {
-        if kept_names.is_signature(name) || is_credential_name(name) {
+        if is_masked(&kept_names, name) {
             signatures.add_signature(value);
             return MASK.to_owned();
         }

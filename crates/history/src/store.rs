@@ -3,6 +3,7 @@
 pub(crate) mod accounts;
 pub(crate) mod activity;
 mod erase;
+pub(crate) mod find;
 pub(crate) mod gaps;
 mod notifications;
 pub(crate) mod partitions;

@@ -2,6 +2,7 @@
 
 mod accounts;
 mod activity;
+mod find;
 mod recorder;
 mod repair;
 mod replays;

@@ -71,9 +71,10 @@ async fn list_events(
     EventQuery(ListQuery(filter, paging), options): EventQuery,
 ) -> ApiResult<Response> {
     let page = (paging.cursor()?, paging.limit()?);
-    let clock = Arc::clone(&tenant.control().clock);
-    let list = tenant
-        .with_history(move |store, scope| search(store, scope, filter, page, options, &*clock));
+    let scoped = tenant.clone();
+    let list = tenant.with_history(move |store, scope| {
+        search(store, scope, filter, page, options, scoped.control())
+    });
     Ok(reply::json(StatusCode::OK, &list.await?))
 }
 

@@ -93,11 +93,13 @@ pub struct EventFilter {
     /// A JSON pointer that the source names in `search` and its value, as in `/data/customer=cus_123`. Separate several
     /// with line feeds.
     field: Option<String>,
-    /// Any id or ordering key. If no event has that one, the value is used as `text`. A replay cannot have this field.
+    /// Any id or ordering key. If no event has that one, the value is used as `text`, and in a search of all tenants also
+    /// as a tenant's name or words of its display name. A replay cannot have this field.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) q: Option<String>,
-    /// Text in the body, the type, an id or the idempotency key, in any letter case. Each request reads events for at most
-    /// 2 seconds, so a page can be empty although more follow. A replay cannot have this field.
+    /// Text in the body, the type or an id, in any letter case and however JSON escapes or spaces it, or an id that a destination
+    /// got. Each request reads events for at most 2 seconds, so a page can be empty although more follow. A replay cannot have
+    /// this field.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) text: Option<String>,
 }
@@ -157,6 +159,7 @@ impl EventFilter {
             since,
             until,
             fields,
+            term: None,
         })
     }
 }

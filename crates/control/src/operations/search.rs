@@ -1,16 +1,18 @@
 //! Searches a tenant's events. Ids, keys and the fields in `search` have indexes. Other text is found by reading the events.
 
+mod display_names;
+
+use std::collections::BTreeSet;
 use std::time::Duration;
 
-use hookgate_history::{EventSummary, Filter, HistoryStore, MAX_PAGE, Order, Page, Payloads};
-use hookgate_message::Received;
-use hookgate_process::clock::Clock;
+use hookgate_history::{EventSummary, Filter, HistoryStore, Order, Payloads, Scan, SearchTerm};
 use hookgate_schema::api::Timestamp;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 use uuid::Uuid;
 
-use super::events::{Event, EventFilter, Gap, gaps_and_warnings, scope_filter, tenant_name};
+use super::Control;
+use super::events::{Event, EventFilter, Gap, gaps_and_warnings};
 use super::scope::{TenantScope, check_terms};
 use crate::problem::{ApiError, ApiResult, Finding};
 
@@ -45,7 +47,8 @@ pub(crate) struct EventList {
     gaps: Vec<Gap>,
     /// The time before which events are no longer kept, if the period of this page reaches past it.
     removed_before: Option<Timestamp>,
-    /// With `requests=true`, the `delivery` of each item whose stored request is damaged. Missing if there are none.
+    /// The `delivery` of each event whose stored request is damaged, and was needed for `requests=true` or to search for text.
+    /// Missing if there are none.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     damaged: Vec<String>,
     /// Set if the page was searched for text.
@@ -63,137 +66,66 @@ pub struct TextScan {
     pub events: u64,
     /// The time of arrival of the oldest of them.
     pub oldest: Option<Timestamp>,
+    /// The tenants whose events are in this page because `q` is their name, or is in their display name. Missing if there are none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub tenants: Vec<String>,
 }
 
-/// One page's search for text.
-struct Scanner<'a> {
-    store: &'a mut HistoryStore,
-    /// The text in lower case.
-    text: String,
-    clock: &'a dyn Clock,
-}
-
-impl Scanner<'_> {
-    fn is_found_in(&self, value: &str) -> bool {
-        value.to_lowercase().contains(&self.text)
-    }
-
-    /// Returns for each event whether it has the text.
-    fn matches(&mut self, events: &[EventSummary]) -> ApiResult<Vec<bool>> {
-        let deliveries: Vec<_> = events.iter().map(|event| event.delivery).collect();
-        let messages = self.store.messages(&deliveries)?;
-        let has_text = |event: &EventSummary| {
-            let key = event.key.as_deref().unwrap_or_default();
-            let received = messages
-                .get(&event.delivery)
-                .and_then(|message| Received::read(message).ok());
-            [
-                &*event.kind,
-                &*event.id,
-                &*event.provider_id,
-                &*event.effect,
-                key,
-            ]
-            .into_iter()
-            .any(|value| self.is_found_in(value))
-                || received.is_some_and(|received| {
-                    self.is_found_in(&String::from_utf8_lossy(&received.body))
-                })
-        };
-        Ok(events.iter().map(has_text).collect())
-    }
-
-    fn run(
-        &mut self,
-        filter: &Filter,
-        mut after: Option<Uuid>,
-        limit: usize,
-    ) -> ApiResult<(Page, TextScan)> {
-        let deadline = self.clock.monotonic() + SCAN_TIMEOUT;
-        let mut result_page = Page::default();
-        let mut scan = TextScan::default();
-        loop {
-            let page = self
-                .store
-                .search(filter, Order::NewestFirst, after, MAX_PAGE)?;
-            for gap in page.gaps {
-                if result_page.gaps.iter().all(|known| known.from != gap.from) {
-                    result_page.gaps.push(gap);
-                }
-            }
-            result_page.removed = page.removed;
-            let final_delivery = page
-                .events
-                .last()
-                .map(|event| event.delivery)
-                .filter(|_| page.next.is_none());
-            let mut remaining_events = &page.events[..];
-            while !remaining_events.is_empty() {
-                let batch;
-                (batch, remaining_events) =
-                    remaining_events.split_at(Page::batch_length(remaining_events));
-                for (event, is_match) in batch.iter().zip(self.matches(batch)?) {
-                    scan.events += 1;
-                    scan.oldest = Some(Timestamp(event.received_at));
-                    after = Some(event.delivery);
-                    result_page.events.extend(is_match.then(|| event.clone()));
-                    if result_page.events.len() == limit {
-                        break;
-                    }
-                }
-                if result_page.events.len() == limit || self.clock.monotonic() >= deadline {
-                    result_page.next = after.filter(|_| after != final_delivery);
-                    return Ok((result_page, scan));
-                }
-            }
-            if page.next.is_none() {
-                return Ok((result_page, scan));
-            }
+impl From<Scan> for TextScan {
+    fn from(scan: Scan) -> Self {
+        Self {
+            events: scan.events,
+            oldest: scan.reached.map(Timestamp),
+            tenants: scan.tenants.into_iter().collect(),
         }
     }
 }
 
-/// Returns `filter`, limited to the events that have `value` as an id or as their ordering key, unless there are none.
-fn narrow_filter_by_index(
-    store: &mut HistoryStore,
-    scope: &TenantScope,
-    filter: &Filter,
-    value: &str,
-) -> ApiResult<Option<Filter>> {
-    let filter_with = |id: Option<&str>, key: Option<&str>| Filter {
-        id: filter.id.clone().or(id.map(str::to_owned)),
-        key: filter.key.clone().or(key.map(str::to_owned)),
-        ..filter.clone()
+/// Removes `q` and `text` from a filter, and returns the one that is set.
+fn take_term(filter: &mut EventFilter) -> ApiResult<Option<SearchTerm>> {
+    check_terms([("q", &filter.q), ("text", &filter.text)])?;
+    let term = |value: Option<String>, is_text| {
+        let value = Some(value?.trim().to_owned()).filter(|value| !value.is_empty())?;
+        Some(SearchTerm {
+            value,
+            is_text,
+            ..SearchTerm::default()
+        })
     };
-    let mut candidates = Vec::new();
-    if filter.id.is_none() {
-        candidates.push(filter_with(Some(value), None));
-        // The id of a delivery leads to its event, even if that delivery was a duplicate.
-        if Uuid::try_parse(value).is_ok() {
-            let timeline = store.timelines(value, &scope_filter(scope), 1)?.0.pop();
-            candidates.extend(timeline.and_then(|timeline| timeline.event).map(|event| {
-                Filter {
-                    tenant: (filter.tenant.clone())
-                        .or_else(|| filter.source.is_none().then(|| tenant_name(&event.source))),
-                    source: filter.source.clone().or(Some(event.source)),
-                    ..filter_with(Some(&event.id), None)
-                }
-            }));
-        }
+    match (term(filter.q.take(), false), term(filter.text.take(), true)) {
+        (Some(_), Some(_)) => Err(ApiError::invalid("text", "set either `q` or `text`")),
+        (any, text) => Ok(any.or(text)),
     }
-    if filter.key.is_none() {
-        candidates.push(filter_with(None, Some(value)));
+}
+
+/// Gives a term the display names, if it needs them. Events must be searchable while the control store is down, so its
+/// failure is only returned as a warning.
+fn add_display_names(term: &mut SearchTerm, filter: &Filter, control: &Control) -> Option<Finding> {
+    if !term.can_name_tenant(filter) {
+        return None;
     }
-    for candidate in candidates {
-        if !store
-            .search(&candidate, Order::NewestFirst, None, 1)?
-            .events
-            .is_empty()
-        {
-            return Ok(Some(candidate));
-        }
-    }
-    Ok(None)
+    let settings = control.host.settings();
+    let Ok(names) = control.with_store(|store| settings.display_names(Some(store))) else {
+        return Some(Finding {
+            field: String::new(),
+            message: "the display names of the tenants were not searched, because the control store is unavailable".into(),
+            hint: Some("search for the tenant's name instead".into()),
+        });
+    };
+    term.display_names = names;
+    None
+}
+
+fn damage_warning(damaged: &BTreeSet<Uuid>) -> Option<Finding> {
+    Some(Finding {
+        field: String::new(),
+        message: format!(
+            "damaged payloads could not be searched: {}, such as that of the delivery {}",
+            damaged.len(),
+            damaged.first()?
+        ),
+        hint: None,
+    })
 }
 
 fn unindexed_field_warning() -> Finding {
@@ -218,23 +150,17 @@ pub(crate) fn search(
     store: &mut HistoryStore,
     scope: &TenantScope,
     mut filter: EventFilter,
-    (after, limit): (Option<Uuid>, usize),
+    page: (Option<Uuid>, usize),
     options: PageOptions,
-    clock: &dyn Clock,
+    control: &Control,
 ) -> ApiResult<EventList> {
+    let clock = &control.clock;
     let now = clock.wall_ms();
     let mut warnings = filter.warnings(now);
-    check_terms([("q", &filter.q), ("text", &filter.text)])?;
-    let trim_non_empty =
-        |value: Option<String>| Some(value?.trim().to_owned()).filter(|value| !value.is_empty());
-    let search_term = trim_non_empty(filter.q.take());
-    let mut text = trim_non_empty(filter.text.take());
-    if search_term.is_some() && text.is_some() {
-        return Err(ApiError::invalid("text", "set either `q` or `text`"));
-    }
+    let term = take_term(&mut filter)?;
     let order = match options.order {
         None | Some(EventOrder::Newest) => Order::NewestFirst,
-        Some(EventOrder::Oldest) if search_term.is_none() && text.is_none() => Order::OldestFirst,
+        Some(EventOrder::Oldest) if term.is_none() => Order::OldestFirst,
         Some(EventOrder::Oldest) => {
             return Err(ApiError::invalid(
                 "order",
@@ -243,23 +169,13 @@ pub(crate) fn search(
         }
     };
     let mut filter = filter.restrict_to(scope, now)?;
-    if let Some(value) = search_term {
-        match narrow_filter_by_index(store, scope, &filter, &value)? {
-            Some(narrowed) => filter = narrowed,
-            None => text = Some(value),
-        }
+    if let Some(mut term) = term {
+        warnings.extend(add_display_names(&mut term, &filter, control));
+        filter.term = Some(term);
     }
-    let (mut page, scan) = if let Some(text) = text {
-        let mut scanner = Scanner {
-            store,
-            text: text.to_lowercase(),
-            clock,
-        };
-        let (page, scan) = scanner.run(&filter, after, limit)?;
-        (page, Some(scan))
-    } else {
-        (store.search(&filter, order, after, limit)?, None)
-    };
+    let deadline = clock.monotonic() + SCAN_TIMEOUT;
+    let (mut page, mut scan) =
+        store.find(&filter, order, page, || clock.monotonic() >= deadline)?;
     let (gaps, removal) = gaps_and_warnings(&page.gaps, page.removed, &filter, scope);
     warnings.extend(removal);
     warnings.extend(shared_source_warning(scope, &filter));
@@ -271,6 +187,10 @@ pub(crate) fn search(
         Some(true) => store.payloads(&page.limit_to_batch())?,
         _ => Payloads::default(),
     };
+    if let Some(scan) = &mut scan {
+        warnings.extend(damage_warning(&scan.damaged));
+        payloads.damaged.append(&mut scan.damaged);
+    }
     let to_api_event = |event: EventSummary| Event {
         request: payloads.intact.remove(&event.delivery).map(Into::into),
         ..Event::new(event, visible.as_deref())
@@ -281,7 +201,7 @@ pub(crate) fn search(
         next: page.next.map(|next| next.to_string()),
         gaps,
         damaged: payloads.damaged.iter().map(Uuid::to_string).collect(),
-        scan,
+        scan: scan.map(TextScan::from),
         warnings,
     })
 }

@@ -23,7 +23,7 @@ pub struct Payloads {
 
 impl HistoryStore {
     /// Returns `columns` of the payloads of these events.
-    fn payload_rows(&mut self, columns: &str, events: &[Uuid]) -> Result<Vec<Row>> {
+    pub(super) fn payload_rows(&mut self, columns: &str, events: &[Uuid]) -> Result<Vec<Row>> {
         self.query_events(&format!("SELECT {columns} FROM {{payloads}} WHERE"), events)
     }
 

@@ -116,6 +116,18 @@ impl Page {
         within_limit.count().max(1)
     }
 
+    /// Extends the page by the one that follows it.
+    pub fn append(&mut self, page: Self) {
+        self.events.extend(page.events);
+        self.next = page.next;
+        self.removed = page.removed;
+        for gap in page.gaps {
+            if self.gaps.iter().all(|known| known.from != gap.from) {
+                self.gaps.push(gap);
+            }
+        }
+    }
+
     /// Ends the page after the events whose bodies can be read at once. Returns their deliveries.
     pub fn limit_to_batch(&mut self) -> Vec<Uuid> {
         let length = Self::batch_length(&self.events);
@@ -315,6 +327,9 @@ impl HistoryStore {
         after: Option<Uuid>,
         limit: usize,
     ) -> Result<Page> {
+        if filter.term.is_some() {
+            return Ok(self.find(filter, order, (after, limit), || false)?.0);
+        }
         let limit = limit.clamp(1, MAX_PAGE);
         let search = Search {
             filter,

@@ -32,9 +32,14 @@ fn field_conditions(filter: &Filter) -> impl Iterator<Item = String> {
 /// Returns the API's parameters.
 pub(super) fn query_parameters(filter: &Filter) -> Vec<(&'static str, Option<String>)> {
     let fields = field_conditions(filter).reduce(|all, next| format!("{all}\n{next}"));
+    let term = filter.term.as_ref().map(|term| {
+        let name = if term.is_text { "text" } else { "q" };
+        (name, Some(term.value.clone()))
+    });
     conditions(filter)
         .into_iter()
         .chain([("field", fields)])
+        .chain(term)
         .collect()
 }
 

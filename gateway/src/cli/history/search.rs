@@ -1,5 +1,7 @@
 //! `hookgate history search`: prints one page of matching events, or follows new ones.
 
+mod term;
+
 use std::collections::BTreeSet;
 use std::io::{self, Write};
 use std::time::Duration;
@@ -14,6 +16,7 @@ use super::filter::EventFilter;
 use super::{count_with_noun, format_time, warn_of_gaps, write_json};
 use crate::cli::admin_client::{AdminClientError, runtime};
 use crate::cli::table;
+use term::TermArgs;
 
 /// The interval at which `--follow` searches.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
@@ -29,6 +32,8 @@ const LOOK_BACK_FOR_STATES: Duration = Duration::from_mins(10);
 pub struct SearchCommand {
     #[command(flatten)]
     events: EventFilter,
+    #[command(flatten)]
+    term: TermArgs,
     /// Maximum number of events to show, up to 1000
     #[arg(long, default_value_t = 20, value_parser = clap::value_parser!(u16).range(1..=1000))]
     limit: u16,
@@ -36,7 +41,7 @@ pub struct SearchCommand {
     #[arg(long, value_name = "DELIVERY")]
     after: Option<Uuid>,
     /// Print the events oldest first, and then wait for new ones
-    #[arg(long, conflicts_with_all = ["until", "after"])]
+    #[arg(long, conflicts_with_all = ["until", "after", "find", "text"])]
     pub(super) follow: bool,
     /// Print one JSON object with `events`, `next` and `gaps`; with --follow, one line for each event
     #[arg(long)]
@@ -96,7 +101,9 @@ impl SearchCommand {
     ) -> Result<(), AdminClientError> {
         let mut store = self.events.open()?;
         let filter = self.events.filter(&mut store)?;
-        let page = store.search(&filter, Order::NewestFirst, self.after, self.limit.into())?;
+        let config = &self.events.within.file.config;
+        let paging = (self.after, self.limit.into());
+        let page = self.term.search(&mut store, &filter, paging, config, err)?;
         if self.follow {
             return self.follow(&mut store, filter, &page, out, err);
         }

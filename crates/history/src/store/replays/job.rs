@@ -1,5 +1,7 @@
 //! The description and the progress of a replay job. Their JSON form is part of the stored format.
 
+use data_encoding::BASE64URL_NOPAD;
+use ring::digest::{SHA256, digest};
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
@@ -220,6 +222,13 @@ impl ReplayState {
 }
 
 impl Replay {
+    /// Returns the key that replaces an event's own with [`ReplayRequest::new_key`]. It is the same for every attempt of one job.
+    /// A new store counts its jobs from 1 again, so the time of creation is part of it.
+    pub fn new_idempotency_key(&self, original: &str) -> String {
+        let input = format!("replay {} {} {original}", self.id, self.created_at);
+        BASE64URL_NOPAD.encode(digest(&SHA256, input.as_bytes()).as_ref())
+    }
+
     /// Returns the state at the time `now`.
     pub fn state(&self, now: u64) -> ReplayState {
         if self.cancelled.is_some() {

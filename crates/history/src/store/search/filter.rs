@@ -9,6 +9,7 @@ use crate::database::{Database, Scope, Value, like_pattern};
 use crate::error::Result;
 use crate::key;
 use crate::record::State;
+use crate::term::SearchTerm;
 
 /// The maximum number of sources whose indexes a search follows one by one.
 const MAX_INDEXED_SOURCES: usize = 16;
@@ -41,6 +42,9 @@ pub struct Filter {
     /// Makes [`Self::state`] ignore all other destinations than these.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub among: Option<Vec<String>>,
+    /// Any id or text. It is not stored, so a replay job cannot have it.
+    #[serde(skip)]
+    pub term: Option<SearchTerm>,
 }
 
 /// An index, as its table and first column, and the value to find.

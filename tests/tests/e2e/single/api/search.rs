@@ -1,5 +1,7 @@
 //! Tests the API's search for any id or text.
 
+mod forms;
+
 use super::*;
 
 fn ids(page: &Value) -> String {
