@@ -8,7 +8,7 @@ use hookgate_control::{
 };
 use maud::{Markup, html};
 
-use super::parked;
+use super::{events, parked};
 use crate::client::{Problem, Result};
 use crate::view::components::{action_button, badge, empty_state, render_gaps};
 use crate::view::format::{api_name, count, duration, rfc3339, time, time_part};
@@ -139,7 +139,7 @@ fn render_request(mut request: StoredRequest) -> Markup {
     }
 }
 
-fn render_actions(visit: &Visit, event: &Event, has_body: bool) -> Markup {
+fn render_actions(visit: &Visit, event: &Event, has_body: bool, can_replay: bool) -> Markup {
     let is_parked = event.state == Some(EventState::Parked);
     let since = rfc3339(event.received_at);
     let until = rfc3339(Timestamp(event.received_at.0 + 1));
@@ -157,7 +157,7 @@ fn render_actions(visit: &Visit, event: &Event, has_body: bool) -> Markup {
         @if has_body {
             a.button href=(visit.link(&format!("/deliveries/{}/payload", encode_path_segment(&event.delivery)))) { "Download" }
             a.button href=(link(Some(&event.tenant), &format!("/deliveries/{}/preview", encode_path_segment(&event.delivery)))) { "Preview" }
-            @if visit.can_act() { a.button.primary[!is_parked] href=(link(Some(&event.tenant), &with_query("/replays/new", &event_filter))) { "Replay…" } }
+            @if can_replay { a.button.primary[!is_parked] href=(link(Some(&event.tenant), &with_query("/replays/new", &event_filter))) { "Replay…" } }
         }
     }
 }
@@ -166,12 +166,20 @@ pub(crate) async fn show(visit: Arc<Visit>) -> Result<Reply> {
     let mut timeline = fetch_timeline(&visit, &visit.object).await?;
     let stored_request = timeline.request.take();
     let event = timeline.event.as_ref();
-    let buttons = event.map(|event| render_actions(&visit, event, stored_request.is_some()));
+    let has_body = stored_request.is_some();
+    let obstacle = if has_body {
+        events::replay_obstacle(&visit).await
+    } else {
+        None
+    };
+    let can_replay = visit.can_act() && obstacle.is_none();
+    let buttons = event.map(|event| render_actions(&visit, event, has_body, can_replay));
     let body = html! {
         (render_gaps(&timeline.gaps))
         @if let Some(event) = event {
             @for wait in &timeline.waiting { (render_wait_reason(&visit, event, wait)) }
             (render_event_details(&visit, event))
+            @if let Some(obstacle) = obstacle { (obstacle) }
         }
         div.columns {
             section.card { h2 { "Timeline (UTC)" } (render_timeline_entries(&timeline)) }

@@ -2,17 +2,17 @@
 
 use std::sync::Arc;
 
-use hookgate_control::Event;
+use hookgate_control::{Event, EventState};
 use maud::{Markup, html};
 
 use super::page_target;
 use crate::client::Result;
-use crate::model::List;
+use crate::model::{List, TenantObject};
 use crate::view::components::{badge, empty_state, field, pager, render_gaps, table};
 use crate::view::form::render_finding;
 use crate::view::format::{api_name, count, time};
 use crate::view::layout::{Page, Reply};
-use crate::visit::{Visit, encode_path_segment, with_query};
+use crate::visit::{Visit, encode_path_segment, link, with_query};
 
 /// The fields of a search, which have the names of the API's parameters.
 pub(super) const FILTER: [&str; 10] = [
@@ -46,7 +46,7 @@ fn search_form(visit: &Visit) -> Markup {
         !visit.fields.select(&FILTER[4..]).is_empty() || visit.fields.get("text").is_some();
     html! {
         form.filters role="search" {
-            (field(visit, "q", "Find", "Any id, key, type or text"))
+            (field(visit, "q", "Find", if visit.tenant.is_some() { "Any id, key, type or text" } else { "Any id, key, text or tenant" }))
             (field(visit, "id", "Event id", "The provider's id"))
             (field(visit, "source", "Source", if visit.tenant.is_some() { "" } else { "tenant/source" }))
             (field(visit, "type", "Type", "github.*"))
@@ -122,26 +122,50 @@ fn render_results(visit: &Visit, events: &List<Event>, filter_fields: &[(&str, &
                 @if let Some(oldest) = scan.oldest { ", back to " (time(oldest)) " UTC" }
                 @if events.next.is_some() { ". The next page searches older ones." } @else { ". There are no older ones." }
             }
+            @if !scan.tenants.is_empty() {
+                p.muted {
+                    "The search also names a tenant, so it includes all events of "
+                    @for (index, tenant) in scan.tenants.iter().enumerate() {
+                        @if index > 0 { ", " }
+                        a href=(link(Some(tenant), "/events")) { (tenant) }
+                    }
+                    ". To leave them out, use “Text in the body” under “More filters”."
+                }
+            }
         }
         (pager(visit, "/events", filter_fields, events.next.as_deref()))
     }
 }
 
-/// Returns the only result of a search for an idempotency key or a delivery's id, which no other event has.
+/// Returns the only result of a search for a delivery's id, or for the idempotency key of an event or of one of its items.
 fn named_event<'a>(visit: &Visit, events: &'a List<Event>) -> Option<&'a Event> {
     let id = visit
         .fields
         .get("q")
         .filter(|_| visit.fields.get("live").is_none())?;
     match &events.items[..] {
-        [only] if only.idempotency_key == id || only.delivery == id => Some(only),
+        [only] if id.starts_with(&only.idempotency_key) || only.delivery == id => Some(only),
         _ => None,
+    }
+}
+
+/// Returns the reason why a visitor who may act cannot replay events.
+pub(super) async fn replay_obstacle(visit: &Visit) -> Option<Markup> {
+    if visit.is_operator() {
+        return None;
+    }
+    // A tenant token can replay only to the tenant's own destinations.
+    match visit.get::<List<TenantObject>>("/destinations").await {
+        Ok(destinations) => destinations.items.is_empty().then(|| {
+            html! { p.muted { "Events can be replayed here only to a destination of your own, and you have none. An operator can replay them for you." } }
+        }),
+        Err(problem) => Some(html! { (problem) }),
     }
 }
 
 pub(crate) async fn list(visit: Arc<Visit>) -> Result<Reply> {
     let mut filter_fields = visit.fields.select(&TEXT_FILTER_FIELDS);
-    let can_replay = filter_fields.is_empty() && visit.can_act_on_list();
+    let has_text = !filter_fields.is_empty();
     filter_fields.extend(visit.fields.select(&FILTER));
     let is_live = visit.fields.get("live").is_some();
     let events: Result<List<Event>> = visit
@@ -156,6 +180,22 @@ pub(crate) async fn list(visit: Arc<Visit>) -> Result<Reply> {
             visit.link(&format!("/deliveries/{}", event.delivery)),
         ));
     }
+    let items = events.as_ref().map_or(&[][..], |events| &events.items);
+    let may_replay = visit.can_act() && events.is_ok();
+    let mut obstacle = if may_replay {
+        replay_obstacle(&visit).await
+    } else {
+        None
+    };
+    if may_replay && has_text && obstacle.is_none() {
+        obstacle = Some(
+            html! { p.muted { "A replay cannot select events by “Find” or by text. Open an event to replay it, or use only the other filters." } },
+        );
+    }
+    let has_parked = visit.fields.get("state") == Some("parked")
+        || items
+            .iter()
+            .any(|event| event.state == Some(EventState::Parked));
     let body = html! {
         (search_form(&visit))
         div data-refresh=[is_live.then_some(2)] {
@@ -164,11 +204,12 @@ pub(crate) async fn list(visit: Arc<Visit>) -> Result<Reply> {
                 Err(problem) => (problem),
             }
         }
+        @if let Some(obstacle) = obstacle.as_ref().filter(|_| !items.is_empty()) { (obstacle) }
     };
     let events_url = visit.link("/events");
     let actions = html! {
-        @if visit.fields.get("state") == Some("parked") { a.button.primary href=(visit.link("/parked")) { "Open the parked keys" } }
-        @if can_replay && events.is_ok() {
+        @if has_parked { a.button.primary href=(visit.link("/parked")) { "Open the parked keys" } }
+        @if may_replay && obstacle.is_none() {
             a.button href=(with_query(&visit.link("/replays/new"), &filter_fields)) { "Replay these…" }
         }
         @if is_live {
