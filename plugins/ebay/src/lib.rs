@@ -27,14 +27,13 @@ impl Provider for Ebay {
             return answer(code);
         }
         verify()?;
-        let [id, topic, date, user] = Json::Body.texts([
-            "/notification/notificationId",
+        let [topic, date, user] = Json::Body.texts([
             "/metadata/topic",
             "/notification/eventDate",
             "/notification/data/userId",
         ]);
         Event {
-            id: delivery::id(id),
+            id: Json::Body.id("/notification/notificationId"),
             event_type: delivery::label(topic),
             ordering_key: delivery::label(user),
             occurred_at: delivery::label(date).and_then(|text| time::from_rfc3339(&text)),

@@ -29,8 +29,7 @@ impl Provider for TrueLayer {
         let (headers, signed_at) = signed_headers(&signature)?;
         verify(&signature, &headers)?;
 
-        let [id, kind, older_kind, payment, payout, mandate] = Json::Body.texts([
-            "/event_id",
+        let [kind, older_kind, payment, payout, mandate] = Json::Body.texts([
             "/type",
             "/event_type",
             "/payment_id",
@@ -38,7 +37,7 @@ impl Provider for TrueLayer {
             "/mandate_id",
         ]);
         Event {
-            id: delivery::id(id),
+            id: Json::Body.id("/event_id"),
             event_type: [kind, older_kind].into_iter().find_map(delivery::label),
             ordering_key: [payment, payout, mandate]
                 .into_iter()

@@ -101,6 +101,30 @@ async fn bytes_that_queues_and_strict_readers_reject_are_kept_and_their_ids_are_
     gateway.terminate().await.unwrap();
 }
 
+#[tokio::test]
+async fn an_id_that_is_not_valid_text_is_not_rejected_as_missing() {
+    let secret = [("secret", KEY.as_bytes())];
+    let options = "no_event_id = 'reject'\noptions.header = 'X-Sig'\noptions.id = 'json:/id'";
+    let site = site()
+        .source("stripe", "stripe", &secret, "")
+        .source("s", "hmac", &secret, options);
+    let gateway = site.serve().await;
+    let now = hookgate_tests::sign::now();
+    for (text, status) in [
+        (r#"{"id":"evt_\ud83d","n":1}"#, 202),
+        (r#"{"id":"evt_\ud83d","n":2}"#, 202),
+        (r#"{"n":3}"#, 400),
+        (r#"{"id":"evt_1","#, 400),
+    ] {
+        let stripe = hookgate_tests::sign::stripe("acme/stripe", KEY, now, text);
+        for delivery in [stripe, post_hex("s", "X-Sig", KEY, text.as_bytes())] {
+            assert_eq!(gateway.send(&delivery).await.status, status, "{text}");
+        }
+    }
+    assert_eq!(messages(&gateway, "stripe").await.len(), 2);
+    gateway.terminate().await.unwrap();
+}
+
 /// From neuvector/neuvector#1750: the key `level` appears twice, with different values.
 #[tokio::test]
 async fn a_duplicate_json_key_for_the_type_or_ordering_key_loses_no_event() {
