@@ -6,6 +6,7 @@
 //! cannot show that.
 
 mod captured;
+mod curl;
 mod preset;
 
 use hookgate_plugin_host::crypto::{self, Hash, Key, Mac, MessagePart};
@@ -14,6 +15,7 @@ use hookgate_plugin_host::encoding::Encoding;
 use super::SECRET_FORMS;
 
 pub use captured::{CapturedError, CapturedRequest};
+pub use curl::CurlError;
 pub use preset::render_preset;
 
 /// Separators that providers put between the parts of a signed message.

@@ -74,7 +74,7 @@ pub enum PluginCommand {
         /// Detect how the request was signed, and write a preset for the hmac or token plugin, which needs no code
         #[arg(long, requires_all = ["request", "secret"], conflicts_with = "like")]
         preset: bool,
-        /// A captured request from the provider, in HTTP/1.1 format, with the unmodified body after an empty line
+        /// A captured request from the provider, as a curl command, or in HTTP/1.1 format with the unmodified body after an empty line
         #[arg(long, value_name = "FILE", requires = "preset")]
         request: Option<PathBuf>,
         /// The secret that the request was signed with, as env:NAME or file:PATH

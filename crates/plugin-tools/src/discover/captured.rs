@@ -1,7 +1,9 @@
-//! Parses a captured HTTP/1.1 request from a file.
+//! Parses a captured request from a file, which has HTTP/1.1 or a `curl` command.
 
 use bytes::Bytes;
 use percent_encoding::percent_decode_str;
+
+use super::curl::{self, CurlError};
 
 /// Maximum number of headers, and of query parameters, that are parsed.
 const MAX_PARSED_FIELDS: usize = 200;
@@ -31,12 +33,23 @@ pub enum CapturedError {
     /// The value of the named header is not UTF-8.
     #[error("the value of the header {0} is not UTF-8")]
     NoText(String),
+    /// The file is a `curl` command whose request is unknown.
+    #[error("the curl command cannot be read: {0}")]
+    Curl(#[from] CurlError),
 }
 
 impl CapturedRequest {
+    /// Parses a `curl` command, or else HTTP/1.1.
+    pub fn parse(bytes: &[u8]) -> Result<Self, CapturedError> {
+        match curl::arguments(bytes) {
+            Some(arguments) => Self::parse_http(&curl::to_http(arguments)?),
+            None => Self::parse_http(bytes),
+        }
+    }
+
     /// Parses a request line such as `POST /path HTTP/1.1`, the headers and an empty line. The rest of the input is the
     /// body. Lines before the body may end with LF or CRLF.
-    pub fn parse(bytes: &[u8]) -> Result<Self, CapturedError> {
+    fn parse_http(bytes: &[u8]) -> Result<Self, CapturedError> {
         let mut headers = [httparse::EMPTY_HEADER; MAX_PARSED_FIELDS];
         let mut request = httparse::Request::new(&mut headers);
         let httparse::Status::Complete(length) = request.parse(bytes)? else {

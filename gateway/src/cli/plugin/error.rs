@@ -105,7 +105,7 @@ pub enum PresetCommandError {
     #[error(
         "reading {}: {source}\n\
          hint: the file must contain a request line such as `POST /hooks HTTP/1.1`, the headers, an empty line and \
-         the exact body", path.display()
+         the exact body, or else one `curl` command with the headers and the body", path.display()
     )]
     Request {
         /// The file that contains the request.
