@@ -6,6 +6,7 @@
 
 mod keys;
 mod quantities;
+pub mod syntax;
 mod text;
 
 use std::path::Path;
@@ -20,9 +21,6 @@ use keys::KeyLines;
 
 /// Maximum number of deserialization errors reported for one file. Each error costs another pass over the file.
 const MAX_REPORTED_ERRORS: usize = 50;
-
-/// Number of characters after a syntax error that are searched for a likely cause.
-const CAUSE_SEARCH_CHARS: usize = 200;
 
 /// The root type of a configuration file. Every key must have a default, which replaces an invalid value.
 pub trait Shape: DeserializeOwned + Default {
@@ -58,12 +56,7 @@ impl Document {
             None if in_s3(file).is_some() => text::from_s3(environment.object(), problems),
             None => text::from_file(environment.file(file), T::WRITTEN_BY, problems),
         }?;
-        if text.contains('\n') {
-            Self::parse(&text, problems)
-        } else {
-            // TOML does not accept a lone carriage return as a line ending.
-            Self::parse(&text.replace('\r', "\n"), problems)
-        }
+        Self::parse(&syntax::with_line_feeds(&text), problems)
     }
 
     /// Like [`Self::read`], for text that is already in memory.
@@ -222,32 +215,10 @@ fn syntax_error(error: &Error, text: &str, lines: &LineIndex) -> Problem {
         return problem;
     };
     let problem = problem.at_line(lines.line(span.start));
-    let remaining_chars = text.get(span.start..).unwrap_or_default().chars();
-    match remaining_chars
-        .take(CAUSE_SEARCH_CHARS)
-        .take_while(|c| *c != '\n')
-        .find_map(pasted_character_hint)
-    {
+    match syntax::hint(text, span.start) {
         Some(hint) => problem.hint(hint),
         None => problem,
     }
-}
-
-/// Returns a hint if the character is typical of text pasted from a web page and makes invalid TOML look valid.
-fn pasted_character_hint(character: char) -> Option<String> {
-    let (message, hint) = match character {
-        '‘'..='‟' => ("a typographic quote", "type a plain \" instead"),
-        '\u{200b}'..='\u{200f}' | '\u{2060}' | '\u{feff}' => {
-            ("an invisible character", "delete it")
-        }
-        c if c.is_whitespace() && !c.is_ascii() => (
-            "a no-break or other special space",
-            "type a plain space instead",
-        ),
-        _ => return None,
-    };
-    let code = u32::from(character);
-    Some(format!("this line has {message} (U+{code:04X}): {hint}"))
 }
 
 /// Deserializes the file. Invalid entries are reported as problems and replaced by their defaults.

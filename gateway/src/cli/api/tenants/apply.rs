@@ -93,6 +93,12 @@ impl ApiCommand for ApplyArgs {
         let tenants = self
             .read()
             .map_err(|message| self.invalid_file_error(&message))?;
+        if entries(&tenants).next().is_none() {
+            writeln!(
+                err,
+                "warning: the file names no tenant, so there is nothing to apply"
+            )?;
+        }
         let client = self.api.connect()?;
         let (changes, unlisted) = self.plan(&client, &tenants, err)?;
         let mut sink = io::sink();

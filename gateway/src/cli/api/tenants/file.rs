@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 use std::sync::LazyLock;
 
-use hookgate_config::document::describe_serde_error;
+use hookgate_config::document::{describe_serde_error, syntax};
 use hookgate_config::problem::{KeyPath, nearest_name_hint};
 use hookgate_control::RoutingSettings;
 use hookgate_message::escape;
@@ -131,16 +131,16 @@ pub(super) fn to_toml(tenants: &Value) -> String {
 /// quotes no value, which may be a secret.
 pub(super) fn parse(bytes: &[u8]) -> Result<Value, String> {
     let text = json_text(bytes).map_err(|_| "the file is not UTF-8 text")?;
-    let text = text.replace("\r\n", "\n");
-    let mut root: Value = if text.trim_start().starts_with('{') {
-        serde_json::from_str(&text).map_err(|error| format!("the file is not JSON: {error}"))?
+    let text = syntax::with_line_feeds(text).replace("\r\n", "\n");
+    if text.trim().is_empty() {
+        return Err(
+            "the file is empty\nhint: check whether the command that wrote it has failed".into(),
+        );
+    }
+    let mut root = if is_json(&text) {
+        parse_json(&text)?
     } else {
-        let table = toml::from_str::<toml::Table>(&text).map_err(|error| {
-            let text_before_error = error.span().and_then(|span| text.get(..span.start));
-            let line = text_before_error.unwrap_or_default().matches('\n').count() + 1;
-            format!("line {line}: {}", error.message().trim_end())
-        })?;
-        from_toml(toml::Value::Table(table))
+        parse_toml(&text)?
     };
     remove_nulls(&mut root);
     if let Some((name, _)) = entries(&root).find(|(name, _)| *name != "tenants") {
@@ -155,6 +155,58 @@ pub(super) fn parse(bytes: &[u8]) -> Result<Value, String> {
         root.get("tenants").unwrap_or(&empty_table),
         parse_tenant,
     )
+}
+
+/// Returns whether the text was meant as JSON, even if comments or a code fence come first. No TOML starts with `{`.
+fn is_json(text: &str) -> bool {
+    let mut rest = text.trim_start();
+    loop {
+        let end = match rest.lines().next().unwrap_or_default() {
+            line if line.starts_with("/*") => "*/",
+            line if starts_comment(line) || syntax::is_code_fence(line) => "\n",
+            line => return line.starts_with('{'),
+        };
+        rest = rest.split_once(end).unwrap_or_default().1.trim_start();
+    }
+}
+
+fn starts_comment(text: &str) -> bool {
+    ["#", "//", "/*"]
+        .iter()
+        .any(|start| text.starts_with(start))
+}
+
+fn with_hint(message: String, hint: Option<String>) -> String {
+    match hint {
+        Some(hint) => format!("{message}\nhint: {hint}"),
+        None => message,
+    }
+}
+
+fn parse_json(text: &str) -> Result<Value, String> {
+    serde_json::from_str(text).map_err(|error| {
+        let line = text
+            .lines()
+            .nth(error.line().saturating_sub(1))
+            .unwrap_or_default();
+        let offset = line.floor_char_boundary(error.column().saturating_sub(1));
+        let hint = if starts_comment(&line[offset..]) {
+            Some("JSON has no comments: delete this one, or write the file in TOML".into())
+        } else {
+            syntax::hint(line, offset)
+        };
+        with_hint(format!("the file is not JSON: {error}"), hint)
+    })
+}
+
+fn parse_toml(text: &str) -> Result<Value, String> {
+    let table = toml::from_str::<toml::Table>(text).map_err(|error| {
+        let offset = error.span().map_or(0, |span| span.start);
+        let line = text.get(..offset).unwrap_or_default().matches('\n').count() + 1;
+        let message = format!("line {line}: {}", error.message().trim_end());
+        with_hint(message, syntax::hint(text, offset))
+    })?;
+    Ok(from_toml(toml::Value::Table(table)))
 }
 
 fn from_toml(value: toml::Value) -> Value {
@@ -262,8 +314,7 @@ fn normalize<T: Serialize + DeserializeOwned>(path: &str, table: &Value) -> Resu
     map_table(path, table, |path, name, value| {
         let parsed: T = serde_json::from_value(json!({ name: value })).map_err(|error| {
             let problem = describe_serde_error(KeyPath::default(), &error.to_string());
-            let hint = problem.hint.map(|hint| format!("\nhint: {hint}"));
-            format!("{path}: {}{}", problem.what, hint.unwrap_or_default())
+            with_hint(format!("{path}: {}", problem.what), problem.hint)
         })?;
         let mut settings = json!(parsed);
         remove_nulls(&mut settings);
@@ -296,6 +347,35 @@ mod tests {
             json!({ "tenants": tenants }).to_string(),
         ] {
             assert_eq!(parse(text.as_bytes()).unwrap(), tenants, "{text}");
+        }
+    }
+
+    #[test]
+    fn old_mac_line_ends_are_accepted() {
+        let tenants = parse(b"# Shops\r[tenants.a]\rstate = 'paused'\r").unwrap();
+        assert_eq!(tenants, json!({ "a": { "state": "paused" } }));
+    }
+
+    #[test]
+    fn pasted_text_comments_in_json_and_an_empty_file_are_named_as_the_cause() {
+        for (text, expected) in [
+            ("[tenants.a]\nstate =\u{a0}'paused'", "no-break"),
+            ("[tenants.a]\nstate = “paused”", "typographic quote"),
+            ("{\n\"tenants\":\u{a0}{}}", "no-break"),
+            ("{“tenants”: {}}", "typographic quote"),
+            ("```toml\n[tenants.a]\n```\n", "code fence"),
+            ("[tenants.a]\n```\n", "code fence"),
+            ("```json\n{}\n```\n", "code fence"),
+            ("{}\n```\n", "code fence"),
+            ("// Shops\n{}", "JSON has no comments"),
+            ("# Shops\n\n{}", "JSON has no comments"),
+            ("/* All\nshops */ {}", "JSON has no comments"),
+            ("{ \"tenants\": {} // Shops\n}", "JSON has no comments"),
+            ("", "the file is empty"),
+            ("\u{feff}\r\n", "the file is empty"),
+        ] {
+            let error = parse(text.as_bytes()).unwrap_err();
+            assert!(error.contains(expected), "{text}: {error}");
         }
     }
 
