@@ -385,6 +385,18 @@ pub fn nearest_of_few<'a>(
 /// The maximum number of names in a hint.
 const MAX_LISTED_NAMES: usize = 500;
 
+/// Returns the known name most similar to `name`, if at most a third of its letters differ.
+pub fn similar_name<'a>(name: &str, known: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
+    // Ignore letter case and surrounding whitespace.
+    let name = name.trim().to_lowercase();
+    let distance = |known: &str| strsim::damerau_levenshtein(&name, &known.to_lowercase());
+    let (distance, near) = known
+        .into_iter()
+        .map(|known| (distance(known), known))
+        .min()?;
+    (distance <= near.len() / 3).then_some(near)
+}
+
 /// Returns a hint that suggests the known name most similar to `name`, or lists all known names if none is similar.
 pub fn nearest_name_hint<'a>(
     name: &str,
@@ -392,17 +404,12 @@ pub fn nearest_name_hint<'a>(
     known: impl IntoIterator<Item = &'a str>,
 ) -> String {
     let known: Vec<_> = known.into_iter().collect();
-    // Ignore letter case and surrounding whitespace.
-    let name = name.trim().to_lowercase();
-    let distance = |known: &str| strsim::damerau_levenshtein(&name, &known.to_lowercase());
-    let nearest_name = known.iter().map(|known| (distance(known), known)).min();
-    match nearest_name {
-        None => format!("there are no {noun}"),
-        // Suggest a name only if at most a third of its letters differ.
-        Some((distance, near)) if distance <= near.len() / 3 => format!("did you mean `{near}`?"),
-        _ if known.len() > MAX_LISTED_NAMES => {
+    match similar_name(name, known.iter().copied()) {
+        Some(near) => format!("did you mean `{near}`?"),
+        None if known.is_empty() => format!("there are no {noun}"),
+        None if known.len() > MAX_LISTED_NAMES => {
             format!("none of the {} {noun} has a similar name", known.len())
         }
-        _ => format!("{noun}: {}", known.join(", ")),
+        None => format!("{noun}: {}", known.join(", ")),
     }
 }

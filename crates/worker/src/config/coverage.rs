@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
-use hookgate_config::problem::{KeyPath, Problem, nearest_of_few};
+use hookgate_config::problem::{KeyPath, Problem, nearest_of_few, similar_name};
 use hookgate_delivery::pattern::matches_pattern;
 use hookgate_engine::reshape::script::Script;
 use hookgate_engine::routing::route::source::EventSource;
@@ -125,7 +125,7 @@ pub(super) fn check(
     if !tenants.is_empty() {
         for ((at, (route, filter)), matched) in routes.iter().zip(&matched_sources) {
             problems.extend(unused_pattern_warnings(
-                at, route, matched, &tenants, sources,
+                file, at, route, matched, &tenants, sources,
             ));
             for kind in filter.iter().flat_map(Script::compared_types) {
                 if !kind.starts_with(NOTIFICATION_PREFIX)
@@ -183,6 +183,7 @@ pub(super) fn partial_routes_warning(
 
 /// Warns of each pattern that matches no event of any source, unless [`super::pattern_lint`] does.
 fn unused_pattern_warnings(
+    file: &File,
     at: &KeyPath,
     route: &Route,
     matched: &MatchedSources<'_>,
@@ -222,22 +223,7 @@ fn unused_pattern_warnings(
             .any(|source| route.pattern_names_source(pattern, source.tenant, source.name))
             || (route.names_notifications() && matches_pattern(pattern, SYSTEM_NAME));
         if !is_used && source_pattern_hint(pattern).is_none() {
-            let message = never_matches_warning(&route.source, pattern, "there is no such source");
-            let shared_source = sources.iter().find(|source| {
-                matches_pattern(&route.tenant, source.tenant)
-                    && source
-                        .name
-                        .split_once('_')
-                        .is_some_and(|(_, name)| matches_pattern(pattern, name))
-            });
-            let hint = shared_source.map_or_else(
-                || "use the source's name, which is the last part of its URL".into(),
-                |source| {
-                    let path = source.name.replace('_', "/");
-                    format!("the tenant knows the shared source as \"{path}\"")
-                },
-            );
-            problems.push(Problem::warning(at.then("source"), message).hint(hint));
+            problems.extend(missing_source_warning(file, at, route, pattern, sources));
         }
     }
     for pattern in route
@@ -245,11 +231,59 @@ fn unused_pattern_warnings(
         .filter(|pattern| type_pattern_hint(pattern).is_none())
     {
         if let Some(hint) = matched.type_hint(pattern) {
-            let message = never_matches_warning(&route.kind, pattern, "no source has such a type");
+            let message = if file.is_api_tenant {
+                format!(
+                    "none of the route's current sources has the type `{}`",
+                    pattern.escape_debug()
+                )
+            } else {
+                never_matches_warning(&route.kind, pattern, "no source has such a type")
+            };
             problems.push(Problem::warning(at.then("type"), message).hint(hint));
         }
     }
     problems
+}
+
+/// Warns of a pattern that names no source. The API adds a tenant's routes before their sources, so there only a likely mistake
+/// gets a warning.
+fn missing_source_warning(
+    file: &File,
+    at: &KeyPath,
+    route: &Route,
+    pattern: &str,
+    sources: &[RoutedSource<'_>],
+) -> Option<Problem> {
+    let shared_source = sources.iter().find(|source| {
+        matches_pattern(&route.tenant, source.tenant)
+            && source
+                .name
+                .split_once('_')
+                .is_some_and(|(_, name)| matches_pattern(pattern, name))
+    });
+    let shared_hint = shared_source.map(|source| {
+        let path = source.name.replace('_', "/");
+        format!("the tenant knows the shared source as \"{path}\"")
+    });
+    let (message, hint) = if file.is_api_tenant {
+        let names: Vec<_> = sources
+            .iter()
+            .map(|source| source.name.replace('_', "/"))
+            .collect();
+        let similar = similar_name(pattern, names.iter().map(String::as_str));
+        (
+            format!("the tenant has no source `{}` yet", pattern.escape_debug()),
+            shared_hint.or(similar.map(|name| format!("add it next, unless you meant `{name}`")))?,
+        )
+    } else {
+        (
+            never_matches_warning(&route.source, pattern, "there is no such source"),
+            shared_hint.unwrap_or_else(|| {
+                "use the source's name, which is the last part of its URL".into()
+            }),
+        )
+    };
+    Some(Problem::warning(at.then("source"), message).hint(hint))
 }
 
 impl MatchedSources<'_> {

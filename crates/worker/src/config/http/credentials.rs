@@ -55,6 +55,11 @@ pub(super) fn read(
         } else if name.eq_ignore_ascii_case("authorization") {
             loader.warn(key_path.clone(), message);
         }
+        if has_template_tag(value) {
+            let message = "this value is not a template, so its braces would be sent as they are\n\
+                hint: only the destination's `template.headers` can depend on the event, and a refetch has fixed headers";
+            loader.mistake(key_path.clone(), message);
+        }
         if name.eq_ignore_ascii_case("authorization") {
             options.masker.add_secret(value.as_bytes());
         } else if hookgate_mask::is_credential_name(name) {
@@ -93,6 +98,14 @@ pub(super) fn read(
             loader.ok_or_report(&key_path, add_result);
         }
     }
+}
+
+/// Returns whether a value has a tag such as `{{ body.id }}`. No valid JSON has these opening marks outside a string.
+fn has_template_tag(value: &str) -> bool {
+    [("{{", "}}"), ("{%", "%}")].iter().any(|(open, close)| {
+        let after_open = value.split_once(open);
+        after_open.is_some_and(|(_, rest)| rest.contains(close))
+    })
 }
 
 fn add_header(

@@ -47,6 +47,11 @@ fn each_mistake_in_headers_and_credentials_is_named() {
             "headers.Authorization = 'Bearer hidden'",
             "use `secret_headers`",
         ),
+        ("headers.X-A = '{{ body.hidden }}'", "not a template"),
+        (
+            "headers.X-A = '{% if hidden %}a{% endif %}'",
+            "not a template",
+        ),
         ("headers = ['hidden']", "table"),
         (
             "basic_auth = { user = 'a:hidden', password = 'file:good' }",

@@ -304,3 +304,44 @@ async fn deleting_a_route_warns_of_its_waiting_events() {
     )
     .await;
 }
+
+#[tokio::test]
+async fn applying_a_file_without_tenants_is_not_silent() {
+    let (site, _gateway) = start().await;
+    site.write("in.toml", "");
+    site.expect("tenants apply in.toml", 1, "the file is empty")
+        .await;
+    site.write("in.toml", site.run("tenants export", 0).await);
+    site.expect(
+        "tenants apply in.toml",
+        0,
+        "warning: the file names no tenant",
+    )
+    .await;
+    site.configure("```toml\n");
+    site.expect("check --offline", 78, "code fence").await;
+}
+
+#[tokio::test]
+async fn a_route_may_name_the_next_source_and_a_refetch_header_is_no_template() {
+    let site = site_with("");
+    let gateway = site.serve().await;
+    let client = Client::for_gateway(&gateway);
+    client.create("acme", json!({})).await;
+    client.create("acme/sources/orders", orders_source()).await;
+    let route = |source| json!({ "source": source, "to": [] });
+    let next = client.create("acme/routes/next", route("stripe")).await;
+    assert_eq!(next["warnings"], json!([]));
+    let mistyped = client.create("acme/routes/typo", route("ordres")).await;
+    assert_contains(
+        &mistyped["warnings"].to_string(),
+        "unless you meant `orders`",
+    );
+
+    let refetch = json!({ "url": "https://api.test/{{ body.id }}", "headers": { "Account": "{{ body.account }}" } });
+    let settings = json!({ "url": "https://app.test/", "refetch": refetch });
+    let error = client
+        .expect("PUT tenants/acme/destinations/app", settings, 422)
+        .await;
+    assert_contains(&error.to_string(), "refetch.headers.Account");
+}
