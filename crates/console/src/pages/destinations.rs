@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use hookgate_control::{
-    Backlog, BacklogList, DestinationStatus, Health, LatestResults, ListedProblem,
-    ProblemKind, TestResult,
+    Backlog, BacklogList, DestinationStatus, Health, LatestResults, ListedProblem, ProblemKind,
+    TestResult,
 };
 use hookgate_schema::DestinationSettings;
 use maud::{Markup, html};
@@ -345,13 +345,23 @@ pub(crate) async fn change(visit: Arc<Visit>) -> Result<Reply> {
             visit
                 .post::<IgnoredAny>(&format!("{path}/{action}"), &json!({}))
                 .await?;
-            let state = if action == "pause" { "paused" } else { "resumed" };
-            Ok(Reply::Result(visit.link(&path), Message::done(&format!("the destination has been {state}"))))
+            let state = if action == "pause" {
+                "paused"
+            } else {
+                "resumed"
+            };
+            Ok(Reply::Result(
+                visit.link(&path),
+                Message::done(&format!("the destination has been {state}")),
+            ))
         }
         Some("test") => {
             let result: TestResult = visit.post(&format!("{path}/test"), &json!({})).await?;
             let message = if result.delivered {
-                Message::done(&format!("the test event was delivered in {} ms", result.latency_ms))
+                Message::done(&format!(
+                    "the test event was delivered in {} ms",
+                    result.latency_ms
+                ))
             } else {
                 let text = format!("the test failed: {}", result.error.unwrap_or_default());
                 Message::new("bad", &text, result.hint.as_deref())
