@@ -83,6 +83,7 @@ scenario('parked keys of all tenants have one cause for errors that differ in an
   for (const [order, customer] of [[1001, 'a'], [1002, 'Jürgen Müller']]) await sample.send('acme', { order, customer });
   await until('both keys are parked', async () => (await sample.api('GET', 'parked')).items.length === 2);
   await signInAs();
+  await sees('Jürgen Müller');
   await open('/parked');
   await sees('Jürgen Müller');
   assert.deepEqual(await page.locator('[data-label=Keys]').allInnerTexts(), ['2']);

@@ -87,11 +87,6 @@ impl Visit {
         self.actor().role != Role::Viewer
     }
 
-    /// Returns whether to offer an action on everything that a list's filter selects. Across tenants, it must name a source.
-    pub fn can_act_on_list(&self) -> bool {
-        self.can_act() && (self.tenant.is_some() || self.fields.get("source").is_some())
-    }
-
     /// Returns whether to offer changes to the tenant's sources, destinations and routes.
     pub async fn can_edit(&self) -> bool {
         self.tenant.is_some()

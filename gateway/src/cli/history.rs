@@ -180,7 +180,8 @@ fn find(
     let (gaps, removed) = history.omissions(&filter)?;
     warn_of_gaps(&gaps, err)?;
     let hint = match removed {
-        None => "`hookgate history search` lists the recorded events".to_owned(),
+        None => "`hookgate history search --find ID` also finds the ids that destinations got"
+            .to_owned(),
         Some(removed) => removed.describe(&filter),
     };
     Err(AdminClientError::Absent(format!(

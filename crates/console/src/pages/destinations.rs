@@ -267,7 +267,7 @@ fn render_target(settings: &DestinationSettings) -> Markup {
     ];
     let steps: Vec<_> = steps.into_iter().flatten().collect();
     html! {
-        div.whole { dt { (kind) } dd.mono { bdi { (address) } } }
+        div.whole { dt { (kind) } dd.mono { bdi { (address) } } @if address.ends_with("/***") { dd.muted { "The rest of the URL is hidden." } } }
         @if !steps.is_empty() { div.whole { dt { "Before sending" } dd { bdi { (steps.join(", then ")) } } } }
     }
 }

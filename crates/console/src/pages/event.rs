@@ -31,7 +31,7 @@ pub(super) fn render_outcome(entry: &TimelineEntry) -> Markup {
         @if let Some(status) = entry.status { span { "HTTP " (status) } }
         @if let Some(sender) = &entry.sender { span.muted { "from " (sender) } }
         @if let Some(latency) = entry.latency_ms { span.muted { (format!("{latency:.0} ms")) } }
-        @if let Some(detail) = &entry.detail { samp { (detail) } }
+        @if let Some(detail) = &entry.detail { samp tabindex="0" { (detail) } }
     }
 }
 

@@ -32,9 +32,9 @@ pub(super) fn url_at(tenant: &str, key: &str, destination: Option<&str>) -> Stri
 }
 
 /// Returns the provider's ordering key, if the key's name has only its digest.
-pub(super) fn hidden_ordering_key(key: &ParkedKey) -> Option<String> {
-    let ordering_key = percent_decode_str(key.subject.as_ref()?).decode_utf8_lossy();
-    (!key.key.ends_with(&*ordering_key)).then(|| ordering_key.into_owned())
+pub(super) fn hidden_ordering_key(name: &str, subject: Option<&str>) -> Option<String> {
+    let ordering_key = percent_decode_str(subject?).decode_utf8_lossy();
+    (!name.ends_with(&*ordering_key)).then(|| ordering_key.into_owned())
 }
 
 pub(super) fn render_state(key: &ParkedKey) -> Markup {
@@ -178,7 +178,7 @@ async fn render_key(visit: &Visit, key: &ParkedKey) -> Result<Markup> {
         dl.card.facts {
             div { dt { "State" } dd { (render_state(key)) } }
             div { dt { "Source" } dd { (key.source) } }
-            @if let Some(text) = hidden_ordering_key(key) { div { dt { "Ordering key" } dd { bdi { (text) } } } }
+            @if let Some(text) = hidden_ordering_key(&key.key, key.subject.as_deref()) { div { dt { "Ordering key" } dd { bdi { (text) } } } }
             @if let Some(name) = visit.fields.get("destination") {
                 div { dt { "Only at" } dd { bdi { (name) } " " a href=(url(&key.tenant, &key.key)) { "Show all destinations" } } }
             }

@@ -157,7 +157,7 @@ fn key_row(visit: &Visit, key: &ParkedKey, can_retry: bool) -> Markup {
             td.clip.mono {
                 @if can_retry { input.select type="checkbox" name="selected" value=(key.key) aria-label={ "Select " (key.key) }; }
                 a href=(parked::url_at(&key.tenant, &key.key, visit.fields.get("destination"))) { bdi { (key.key) } }
-                @if let Some(text) = parked::hidden_ordering_key(key) { p.muted { bdi { (text) } } }
+                @if let Some(text) = parked::hidden_ordering_key(&key.key, key.subject.as_deref()) { p.muted { bdi { (text) } } }
             }
             td data-label="State" { (parked::render_state(key)) }
             td data-label="Source" { (visit.source_name(&key.tenant, &key.source)) }

@@ -12,6 +12,7 @@ use crate::view::components::{badge, empty_state, notice, table};
 use crate::view::form::render_finding;
 use crate::view::format::{count, time};
 use crate::view::layout::{Page, Reply};
+use crate::view::wording::with_code;
 use crate::visit::{Visit, encode_path_segment};
 
 fn render_row(route: &RoutePreview) -> Markup {
@@ -20,7 +21,7 @@ fn render_row(route: &RoutePreview) -> Markup {
             td { bdi { (route.name) } @if route.global { " " span.muted { "global" } } }
             td data-label="Result" { (badge(&route.result)) }
             td data-label="To" { @if route.to.is_empty() { span.muted { "Dropped" } } @else { bdi { (route.to.join(", ")) } } }
-            td.wide data-label="Reason" { bdi { (route.reason) } }
+            td.wide data-label="Reason" { bdi { (with_code(&route.reason)) } }
         }
     }
 }
@@ -89,7 +90,7 @@ fn render_trial_event(visit: &Visit, tried: &TriedEvent, is_open: bool) -> Marku
             @if tried.parked { p { "No route would match, so the event would park its key." } }
             @if tried.skipped { p { "No route would match, so the event would be recorded as filtered." } }
             @for route in tried.routes.iter().filter(|route| route.result == result || tried.parked) {
-                p.muted { "Route " bdi { (route.name) } ": " bdi { (route.reason) } }
+                p.muted { "Route " bdi { (route.name) } ": " bdi { (with_code(&route.reason)) } }
             }
             @if let Some(destination) = &tried.destination {
                 details open[is_open || result == "failed"] { summary { "Requests" } (render_requests(destination)) }

@@ -180,8 +180,7 @@ impl<'a> Wording<'a> {
         if text.is_empty() {
             return Markup::default();
         }
-        let text = to_sentence(&text);
-        html! { @for (plain, quoted) in split_quoted(&text) { (plain) @if let Some(value) = quoted { code { (value) } } } }
+        with_code(&to_sentence(&text))
     }
 
     /// Like [`Self::show`], for the texts of a provider's manifest, which name keys without backticks.
@@ -220,6 +219,11 @@ fn split_quoted(message: &str) -> Vec<(&str, Option<&str>)> {
     }
     pieces.push((rest, None));
     pieces
+}
+
+/// Shows the parts of a text that are in backticks as code.
+pub(crate) fn with_code(text: &str) -> Markup {
+    html! { @for (plain, quoted) in split_quoted(text) { (plain) @if let Some(value) = quoted { code { (value) } } } }
 }
 
 /// Puts the labels of a form into findings that are shown on another page.

@@ -114,6 +114,8 @@ pub struct ListedProblem {
     pub destination: Option<String>,
     /// The parked key.
     pub key: Option<String>,
+    /// The percent-encoded ordering key of the parked key's first event.
+    pub subject: Option<String>,
     /// The description of the problem.
     pub message: String,
     /// The latest error. It may contain text from another system.
@@ -136,6 +138,7 @@ impl ListedProblem {
             source: None,
             destination: None,
             key: None,
+            subject: None,
             message: message.unwrap_or(text).to_owned(),
             error: None,
             hint: hint.map(str::to_owned),

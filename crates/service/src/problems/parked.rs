@@ -43,6 +43,7 @@ fn key_problem(survey: &Survey, row: Row) -> ListedProblem {
     ListedProblem {
         destination: destination.filter(|_| !is_hidden),
         key: Some(row.key),
+        subject: row.subject,
         error: row.error.filter(|_| !is_hidden),
         events: Some(row.events),
         since: Some(Timestamp(row.since)),

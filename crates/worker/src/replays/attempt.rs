@@ -4,7 +4,6 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use data_encoding::BASE64URL_NOPAD;
 use futures_util::future::OptionFuture;
 use hookgate_delivery::breaker::ProbeOrder;
 use hookgate_delivery::breaker::throttle::{KeyDigest, ThrottlePermit};
@@ -20,7 +19,6 @@ use hookgate_engine::routing::tenant::is_held;
 use hookgate_engine::routing::{ActiveDestination, Routing};
 use hookgate_history::{Replay, ReplayOutcome, ReplayRequest};
 use hookgate_message::{Message, REPLAYED, Received};
-use ring::digest::{SHA256, digest};
 use tokio::time::{Instant, timeout_at};
 use tokio_util::sync::CancellationToken;
 
@@ -75,16 +73,6 @@ pub(super) fn target_destinations<'a>(
     Vec::from_iter((!is_foreign).then_some(name))
 }
 
-/// Returns an idempotency key that is the same for every attempt of one job. A new store counts its jobs from 1 again,
-/// so the time of creation is part of it.
-fn replay_idempotency_key(replay: &Replay, idempotency_key: &str) -> String {
-    let input = format!(
-        "replay {} {} {idempotency_key}",
-        replay.id, replay.created_at
-    );
-    BASE64URL_NOPAD.encode(digest(&SHA256, input.as_bytes()).as_ref())
-}
-
 /// The job holds its own lease while its attempts run.
 impl<D: Deliver, P: Parking> WorkLease for Attempt<D, P> {
     fn cancellation(&self) -> &CancellationToken {
@@ -105,7 +93,7 @@ impl<D: Deliver, P: Parking> Attempt<D, P> {
         let routing = self.work.routing.load_full();
         event.context.flags.push(REPLAYED.into());
         if request.new_key {
-            event.context.effect = replay_idempotency_key(&self.replay, &event.effect()).into();
+            event.context.effect = self.replay.new_idempotency_key(&event.effect()).into();
         }
         if is_held(routing.tenant(event.tenant)) {
             return AttemptEnd::Deferred;
