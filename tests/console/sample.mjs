@@ -2,12 +2,14 @@
 import { execFileSync, spawn } from 'node:child_process';
 import { createHmac, randomBytes, randomUUID } from 'node:crypto';
 import { once } from 'node:events';
-import { mkdtempSync, openSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { cpSync, mkdtempSync, openSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
+
+import { fleetSections, startProxy } from './fleet.mjs';
 
 export const TARGET = resolve(fileURLToPath(new URL('../..', import.meta.url)), process.env.CARGO_TARGET_DIR ?? 'target');
 
@@ -26,6 +28,8 @@ admin_token = "file:admin.key"
 encryption_keys = ["file:encryption.key"]
 `;
 
+const address = (line, name) => line.match(`${name} +(http://[0-9.:]+)`)[1];
+
 export class Sample {
   token = randomBytes(24).toString('hex');
   directory = mkdtempSync(join(tmpdir(), 'hookgate-console-'));
@@ -38,7 +42,10 @@ export class Sample {
   #orders = 1000;
   #processes = [];
 
-  /** `sections` is appended to the configuration, which ends with `[api]`. With `hasWorker`, another process delivers the events. */
+  /**
+   * `sections` is appended to the configuration, which ends with `[api]`. With `hasWorker`, another process delivers the events.
+   * If `FLEET_URL` names a database, two processes share it, and the browser reaches them through a proxy.
+   */
   async start(sections = '[history]', hasWorker = false) {
     this.application = createServer((request, response) => {
       const chunks = [];
@@ -52,21 +59,34 @@ export class Sample {
     });
     await once(this.application.listen(0, '127.0.0.1'), 'listening');
     this.applicationUrl = `http://127.0.0.1:${this.application.address().port}`;
+    const [fleetUrl, upstreams] = [process.env.FLEET_URL, []];
+    if (fleetUrl) {
+      this.proxy = await startProxy(upstreams);
+      this.origin = `https://127.0.0.1:${this.proxy.address().port}`;
+      sections = fleetSections(sections, fleetUrl, this.origin);
+    }
     const configuration = CONFIGURATION + sections.replaceAll('$APPLICATION', this.applicationUrl);
     for (const [name, text] of [['hookgate.toml', configuration], ['admin.key', this.token], ['encryption.key', randomBytes(32).toString('hex')]]) {
       writeFileSync(join(this.directory, name), text, { mode: 0o600 });
     }
-    if (hasWorker) execFileSync(PROGRAM, ['migrate'], { cwd: this.directory });
+    if (hasWorker || fleetUrl) execFileSync(PROGRAM, ['migrate'], { cwd: this.directory });
+    if (fleetUrl) {
+      this.otherDirectory = `${this.directory}-other`;
+      cpSync(this.directory, this.otherDirectory, { recursive: true });
+      upstreams.push(address(await this.#serve('all', this.otherDirectory), 'api'));
+    }
     const line = await this.#serve(hasWorker ? 'gateway' : 'all');
     if (hasWorker) await this.#serve('worker');
-    [this.ingress, this.origin] = ['deliveries', 'api'].map((name) => line.match(`${name} +(http://[0-9.:]+)`)[1]);
+    [this.ingress, this.apiOrigin] = [address(line, 'deliveries'), address(line, 'api')];
+    upstreams.push(this.apiOrigin);
+    this.origin ??= this.apiOrigin;
     return this;
   }
 
   /** Starts a process, and returns the line with its addresses. */
-  async #serve(role) {
-    const log = join(this.directory, `${role}.log`);
-    const child = spawn(PROGRAM, ['serve', '--role', role], { cwd: this.directory, stdio: ['ignore', 'pipe', openSync(log, 'w')] });
+  async #serve(role, cwd = this.directory) {
+    const log = join(cwd, `${role}.log`);
+    const child = spawn(PROGRAM, ['serve', '--role', role], { cwd, stdio: ['ignore', 'pipe', openSync(log, 'w')] });
     const exited = once(child, 'exit');
     this.#processes.push([child, exited]);
     const [line] = await Promise.race([once(createInterface(child.stdout), 'line'), exited]);
@@ -80,11 +100,12 @@ export class Sample {
       await exited;
     }
     this.application.close().closeAllConnections();
-    rmSync(this.directory, { recursive: true, force: true });
+    this.proxy?.close().closeAllConnections();
+    for (const directory of [this.directory, this.otherDirectory].filter(Boolean)) rmSync(directory, { recursive: true, force: true });
   }
 
   async api(method, path, body, token = this.token) {
-    const response = await fetch(`${this.origin}/api/v1/${path}`, { method, headers: { authorization: `Bearer ${token}` }, body: JSON.stringify(body) });
+    const response = await fetch(`${this.apiOrigin}/api/v1/${path}`, { method, headers: { authorization: `Bearer ${token}` }, body: JSON.stringify(body) });
     const text = await response.text();
     if (!response.ok) throw new Error(`${method} ${path}: ${text}`);
     return text && JSON.parse(text);

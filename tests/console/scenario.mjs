@@ -20,7 +20,7 @@ export async function until(what, condition) {
 /** Defines a test with a gateway of its own. `statuses` are the error statuses that its pages may have. */
 export function scenario(name, { sections, hasWorker, statuses = [] }, run) {
   test(name, async () => {
-    const [sample, context, faults] = [new Sample(), await browser.newContext(), []];
+    const [sample, context, faults] = [new Sample(), await browser.newContext({ ignoreHTTPSErrors: true }), []];
     context.setDefaultTimeout(TIMEOUT);
     const page = await context.newPage();
     page.on('console', (message) => {

@@ -103,6 +103,12 @@ async fn the_worker_may_be_another_process() {
 }
 
 #[tokio::test]
+async fn two_processes_serve_one_console_behind_a_proxy() {
+    let database = Postgres::shared().database().await.unwrap();
+    run_in_browser("fleet", &[("FLEET_URL", &database.url)]).await;
+}
+
+#[tokio::test]
 async fn a_tenant_is_moved_to_a_separate_queue() {
     let aws = Aws::start().unwrap();
     let endpoint = aws.endpoint();
