@@ -17,14 +17,12 @@
 //! | `view` | The layout, and the components that pages share. `maud` escapes every value |
 //! | `form` | The inputs of a form, and how their values change an object's settings |
 //! | `visit`, `fields` | One request: its visitor and tenant, and its query, form or upload |
-//! | `message` | The result of a form, which a cookie carries across the redirect |
 //! | `session` | The session cookie, and the protection against cross-site requests |
 //! | `client`, `model` | Calls to the API, and the envelopes of its responses |
 
 mod client;
 mod fields;
 mod form;
-mod message;
 mod model;
 mod pages;
 mod routes;

@@ -14,7 +14,6 @@ use hookgate_process::clock::SharedClock;
 
 use crate::client::{ApiClient, Problem, Result};
 use crate::fields::Fields;
-use crate::message::Message;
 use crate::pages::destination_form::DestinationForm;
 use crate::pages::editor::{self, ObjectForm};
 use crate::pages::routing::RouteForm;
@@ -26,6 +25,7 @@ use crate::pages::{
 };
 use crate::session;
 use crate::view::layout::{self, Frame, Reply};
+use crate::view::message::Message;
 use crate::visit::{Visit, is_console_path, link};
 
 /// Keeps an SVG logo from running scripts or loading anything, also if it is opened as a page.

@@ -5,5 +5,6 @@ pub(crate) mod components;
 pub(crate) mod form;
 pub(crate) mod format;
 pub(crate) mod layout;
+pub(crate) mod message;
 pub(crate) mod payload;
 pub(crate) mod wording;

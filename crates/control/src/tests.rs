@@ -339,9 +339,9 @@ use contract;
 contract! {
     fn a_later_schema_is_used_only_if_it_allows_this_release(site) {
         assert!(ControlStore::open_existing(&site.location).unwrap().is_none());
-        site.store().execute("INSERT INTO {schema_versions} VALUES (7, 6)");
-        site.store().execute("INSERT INTO {schema_versions} VALUES (8, 8)");
-        assert!(matches!(ControlStore::open(&site.location), Err(ControlError::Version(8))));
+        site.store().execute("INSERT INTO {schema_versions} VALUES (9, 8)");
+        site.store().execute("INSERT INTO {schema_versions} VALUES (10, 10)");
+        assert!(matches!(ControlStore::open(&site.location), Err(ControlError::Version(10))));
     }
 
     fn a_store_of_version_1_is_upgraded(site) {

@@ -147,6 +147,7 @@ fn a_delivered_event_stays_within_its_budgets() {
     );
     // The lower quartile leaves out the first events, and those during which a periodic task has run.
     costs.sort_unstable();
+    println!("the allocations and bytes of each event: {costs:?}");
     let (allocations, bytes) = costs[costs.len() / 4];
     assert!(
         allocations <= MAX_ALLOCATIONS && bytes <= MAX_BYTES,

@@ -124,6 +124,7 @@ pub struct ApiSettings {
 pub(super) struct FileTenants {
     /// The sections, by tenant.
     pub tenants: BTreeMap<String, toml::Value>,
+    /// The defaults of all tenants.
     pub limits: toml::Table,
 }
 

@@ -9,7 +9,6 @@ use serde_json::json;
 
 use super::page_target;
 use crate::client::{ApiCall, Problem, Result};
-use crate::message::Message;
 use crate::model::List;
 use crate::view::components::{
     action_button, confirmation, empty_state, field, notice, pager, table,
@@ -17,6 +16,7 @@ use crate::view::components::{
 use crate::view::form::render_finding;
 use crate::view::format::{count, time_ago};
 use crate::view::layout::{Page, Reply};
+use crate::view::message::Message;
 use crate::visit::{Visit, encode_path_segment, link, with_query};
 
 const UNBIND_QUESTION: &str =

@@ -15,11 +15,11 @@ use serde_json::json;
 use super::overview::problems;
 use super::{event, setup};
 use crate::client::{Problem, Result};
-use crate::message::Message;
 use crate::model::TenantObject;
 use crate::view::components::{action_button, badge, empty_state, notice, table};
 use crate::view::format::{number, time_ago};
 use crate::view::layout::{Page, Reply};
+use crate::view::message::Message;
 use crate::visit::{Visit, encode_path_segment, with_query};
 
 /// The combined knowledge of the history and the parking store, either of which may be unavailable.

@@ -12,11 +12,11 @@ use super::plan::{self, Plan};
 use super::preview;
 use crate::client::{ApiCall, Problem, Result};
 use crate::form::{self, Input, Section};
-use crate::message::Message;
 use crate::model::TenantObject;
 use crate::view::components::action_button;
 use crate::view::form::Form;
 use crate::view::layout::{Page, Reply};
+use crate::view::message::Message;
 use crate::view::wording::with_labels;
 use crate::visit::{Visit, encode_path_segment};
 

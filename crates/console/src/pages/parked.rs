@@ -10,11 +10,11 @@ use serde_json::{Value, json};
 
 use super::plan;
 use crate::client::{ApiCall, Problem, Result};
-use crate::message::Message;
 use crate::model::List;
 use crate::view::components::{action_button, badge, confirmation, empty_state, table};
 use crate::view::format::{count, number, time_ago};
 use crate::view::layout::{Page, Reply};
+use crate::view::message::Message;
 use crate::visit::{Visit, link, with_query};
 
 /// The fields that select the events, which have the names of the API's parameters.

@@ -11,13 +11,13 @@ use serde_json::json;
 
 use super::{page_target, parked};
 use crate::client::Result;
-use crate::message::Message;
 use crate::model::List;
 use crate::view::components::{
     action_button, confirmation, empty_state, field, notice, pager, table,
 };
 use crate::view::format::{count, number, time_ago};
 use crate::view::layout::{Page, Reply};
+use crate::view::message::Message;
 use crate::visit::{Visit, link, with_query};
 
 /// The fields that select keys, which have the names of the API's parameters.

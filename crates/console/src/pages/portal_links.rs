@@ -11,11 +11,11 @@ use serde_json::json;
 
 use crate::client::{ApiCall, Problem, Result};
 use crate::form::{self, Input, InputKind, Section};
-use crate::message::Message;
 use crate::view::components::{action_button, confirmation};
 use crate::view::form::Form;
 use crate::view::format::time_part;
 use crate::view::layout::{Page, Reply};
+use crate::view::message::Message;
 use crate::visit::Visit;
 
 #[derive(Deserialize)]

@@ -15,11 +15,11 @@ use super::source_form::rotation::removal_button;
 use super::source_form::{provider, provider_notes};
 use super::{events, recovery, rejections};
 use crate::client::{Problem, Result};
-use crate::message::Message;
 use crate::model::{List, TenantObject};
 use crate::view::components::{action_button, confirmation, empty_state};
 use crate::view::format::time;
 use crate::view::layout::{Page, Reply};
+use crate::view::message::Message;
 use crate::visit::{Visit, encode_path_segment, with_query};
 
 const TEST_QUESTION: &str = "The provider's sample event reaches the destinations like a real one. This does not test the secret.";

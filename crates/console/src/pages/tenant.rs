@@ -12,11 +12,11 @@ use super::plan::{self, Plan};
 use super::{editor, tenant_queue};
 use crate::client::{ApiCall, Problem, Result};
 use crate::form::{Input, InputKind, Section};
-use crate::message::Message;
 use crate::view::components::{action_button, badge, notice};
 use crate::view::form::Form;
 use crate::view::format::time;
 use crate::view::layout::{Page, Reply};
+use crate::view::message::Message;
 use crate::visit::{Visit, link};
 
 fn display_name_input() -> Input {

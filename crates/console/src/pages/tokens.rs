@@ -12,12 +12,12 @@ use serde_json::json;
 use super::{page_target, setup};
 use crate::client::{ApiCall, Problem, Result};
 use crate::form::{self, Input, InputKind, Section};
-use crate::message::Message;
 use crate::model::List;
 use crate::view::components::{action_button, badge, confirmation, empty_state, pager, table};
 use crate::view::form::Form;
 use crate::view::format::{time, time_part};
 use crate::view::layout::{Page, Reply};
+use crate::view::message::Message;
 use crate::view::wording::with_labels;
 use crate::visit::{Visit, encode_path_segment, link};
 

@@ -6,8 +6,8 @@ use hookgate_control::{Brand, Timestamp};
 use maud::{DOCTYPE, Markup, Render, html};
 
 use crate::client::{Problem, Result};
-use crate::message::Message;
 use crate::view::format::time;
+use crate::view::message::Message;
 use crate::visit::{Visit, link};
 
 /// The pages on which the sidebar has a section.

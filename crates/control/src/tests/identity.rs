@@ -34,7 +34,7 @@ impl Site {
         let store = self.store();
         let now = self.clock.wall_ms();
         store.execute(&format!(
-            "INSERT INTO {{tenants}} VALUES ('{tenant}', {now}, 'deleted', 0, 0, '', '', 1)"
+            "INSERT INTO {{tenants}} VALUES ('{tenant}', {now}, 'deleted', 0, 0, '', '', 1, '')"
         ));
         store.execute(&format!("UPDATE {{head}} SET version = {now}"));
         remove_id(&store);

@@ -8,7 +8,7 @@ use crate::form::{Input, InputKind};
 
 /// The files and directories in `crates` whose messages can reach a form.
 const MESSAGE_SOURCE_PATHS: &str = "
-    control/src/operations control/src/problem.rs control/src/time.rs control/src/api/route_change.rs
+    control/src/operations control/src/problem.rs control/src/time.rs control/src/api/effects.rs control/src/api/effects
     template/src/validation.rs destinations/src/http/error.rs plugin-host/src/crypto/key.rs plugin-host/src/sandbox.rs providers/src/uploads.rs
     service/src/api/host settings/src/limits.rs settings/src/loops.rs settings/src/policy.rs settings/src/senders.rs
     settings/src/accounts.rs settings/src/recover.rs settings/src/sources.rs settings/src/sources settings/src/validate/public_url.rs settings/src/validate/sources.rs
