@@ -24,7 +24,7 @@ scenario('1,000 parked keys are repaired in three clicks', {}, async ({ sample, 
   // On a busy machine, the page stops counting after a time limit, and says how many keys it has read.
   const shown = await text();
   const counted = shown.match(/The causes are those of the first (\S+) keys/)?.[1] ?? '1,000';
-  assert.match(shown, new RegExp(`out of stock\tacme/app\t${counted}\n`));
+  assert.match(shown, new RegExp(`out of stock\n\tacme/app\t${counted}\n`));
   sample.respond = () => [200, 'ok'];
   await open('/tenants/acme');
 

@@ -51,7 +51,7 @@ scenario('parked keys are retried by selection and all at once', {}, async ({ sa
   sample.respond = (_, body) => [422, body.includes('"c0"') ? 'unknown customer' : 'out of stock'];
   for (let number = 0; number < KEYS; number++) await sample.send('acme', { customer: `c${number}` }, { id: `evt_${number}` });
   await signInAs();
-  await finds('/tenants/acme/parked', `out of stock\tacme/app\t${KEYS - 1}`);
+  await finds('/tenants/acme/parked', `out of stock\n\tacme/app\t${KEYS - 1}`);
   await sees('unknown customer');
 
   sample.respond = () => [200, 'ok'];

@@ -27,7 +27,7 @@ async function openPortal({ page, open, press }) {
 
 scenario('a tenant is set up while the proxy alternates between the processes', {}, onboard);
 
-scenario('revoking a token ends its session in every process', { statuses: [401] }, async (visit) => {
+scenario('revoking a token ends its session in every process', {}, async (visit) => {
   const { sample, page, context, signInAs, open, press, sees } = visit;
   const { secret } = await sample.api('POST', 'tokens', { name: 'Support', role: 'viewer' });
   await signInAs(secret);
@@ -44,7 +44,7 @@ scenario('revoking a token ends its session in every process', { statuses: [401]
   await assertTitleEverywhere(visit, '/tenants', 'Sign in');
 });
 
-scenario('a portal link works once, and its session ends with the tenant', { statuses: [401] }, async (visit) => {
+scenario('a portal link works once, and its session ends with the tenant', { statuses: [403] }, async (visit) => {
   const { sample, page, context, signInAs, open, press, sees, finds } = visit;
   await sample.addTenant('acme');
   await sample.send('acme', { customer: 'c' }, { id: 'evt_first' });
