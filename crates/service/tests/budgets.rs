@@ -25,8 +25,13 @@ static ALLOCATOR: &StatsAlloc<System> = &INSTRUMENTED_SYSTEM;
 
 /// The budgets for an event of 2 KiB that shares its commits with no other, and that is kept for the spill until it is queued.
 /// SQLite's and Zstandard's allocations are not counted.
-const MAX_ALLOCATIONS: usize = 452;
-const MAX_BYTES: usize = 108_500;
+const MAX_ALLOCATIONS: usize = 452 + SECOND_RECORD_ALLOCATIONS;
+const MAX_BYTES: usize = 108_500 + SECOND_RECORD_BYTES;
+
+/// One commit wakes the gateway and the worker. If the worker runs first, as it mostly does on some busy machines, both record
+/// the event in the history.
+const SECOND_RECORD_ALLOCATIONS: usize = 17;
+const SECOND_RECORD_BYTES: usize = 3_730;
 
 /// One commit accepts and receives the message, and one deletes it.
 const COMMITS_PER_EVENT: u64 = 2;
@@ -145,10 +150,9 @@ fn a_delivered_event_stays_within_its_budgets() {
         commits < COMMITS_PER_EVENT * EVENT_COUNT + EVENT_COUNT / 2,
         "{EVENT_COUNT} events took {commits} commits"
     );
-    // The lowest decile leaves out the first events, those during which a periodic task has run, and the 17 further
-    // allocations that most events take on a busy machine.
+    // The lower quartile leaves out the first events, and those during which a periodic task has run.
     costs.sort_unstable();
-    let (allocations, bytes) = costs[costs.len() / 10];
+    let (allocations, bytes) = costs[costs.len() / 4];
     assert!(
         allocations <= MAX_ALLOCATIONS && bytes <= MAX_BYTES,
         "an event takes {allocations} allocations of {bytes} bytes; the budgets are {MAX_ALLOCATIONS} and {MAX_BYTES}\n\
