@@ -1,6 +1,9 @@
 // Goes from an empty installation to a delivered event and a rotated secret, in the browser alone.
 import assert from 'node:assert/strict';
 import { createHmac, randomUUID } from 'node:crypto';
+import { isDeepStrictEqual } from 'node:util';
+
+import { until } from './scenario.mjs';
 
 const [SECRET, NEW_SECRET] = ['the secret of the GitHub webhook', 'the next secret of that webhook'];
 
@@ -64,6 +67,9 @@ export async function onboard({ sample, page, context, signInAs, sees, follow, f
     await fill('Accept the previous values for', overlap);
     await press('Rotate');
     await sees('URL for the provider');
-    assert.deepEqual([await push(url, NEW_SECRET), await push(url, SECRET)], [202, status]);
+    const statuses = async () => [await push(url, NEW_SECRET), await push(url, SECRET)];
+    // Another process may have made the change.
+    if (sample.proxy) await until('the rotation applies', async () => isDeepStrictEqual(await statuses(), [202, status]));
+    assert.deepEqual(await statuses(), [202, status]);
   }
 }
