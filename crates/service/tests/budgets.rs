@@ -25,13 +25,8 @@ static ALLOCATOR: &StatsAlloc<System> = &INSTRUMENTED_SYSTEM;
 
 /// The budgets for an event of 2 KiB that shares its commits with no other, and that is kept for the spill until it is queued.
 /// SQLite's and Zstandard's allocations are not counted.
-const MAX_ALLOCATIONS: usize = 452 + SECOND_RECORD_ALLOCATIONS;
-const MAX_BYTES: usize = 108_500 + SECOND_RECORD_BYTES;
-
-/// One commit wakes the gateway and the worker. If the worker runs first, as it mostly does on some busy machines, both record
-/// the event in the history.
-const SECOND_RECORD_ALLOCATIONS: usize = 17;
-const SECOND_RECORD_BYTES: usize = 3_730;
+const MAX_ALLOCATIONS: usize = 452;
+const MAX_BYTES: usize = 108_500;
 
 /// One commit accepts and receives the message, and one deletes it.
 const COMMITS_PER_EVENT: u64 = 2;
@@ -105,6 +100,8 @@ fn commit_count(sequence_file: &File) -> u64 {
 
 #[test]
 fn a_delivered_event_stays_within_its_budgets() {
+    // One commit wakes the gateway and the worker. If the worker is first, both record the event in the history.
+    fail::cfg(hookgate_delivery::failpoint::AFTER_RECEIVE, "sleep(5)").unwrap();
     let directory = tempfile::tempdir().unwrap();
     let application = TcpListener::bind("127.0.0.1:0").unwrap();
     let gateway = serve(directory.path(), application.local_addr().unwrap());
