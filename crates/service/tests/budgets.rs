@@ -11,11 +11,12 @@ use std::io::{Read as _, Write as _};
 use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::os::unix::fs::FileExt as _;
 use std::path::Path;
-use std::sync::mpsc;
+use std::sync::{Mutex, mpsc};
 use std::thread;
 use std::time::{Duration, Instant};
 
 use data_encoding::HEXLOWER;
+use hookgate_delivery::failpoint::AFTER_RECEIVE;
 use hookgate_service::Service;
 use ring::hmac;
 use stats_alloc::{INSTRUMENTED_SYSTEM, Region, StatsAlloc};
@@ -98,10 +99,30 @@ fn commit_count(sequence_file: &File) -> u64 {
     u64::from_be_bytes(number)
 }
 
+/// Makes the worker report each receive, and then wait while `pause` is locked.
+fn watch_receives(pause: &'static Mutex<()>) -> mpsc::Receiver<()> {
+    let (sender, receives) = mpsc::sync_channel(1);
+    let report_and_wait = move || {
+        // The gateway's tasks may be queued on the same thread.
+        tokio::task::block_in_place(|| {
+            sender.send(()).unwrap();
+            drop(pause.lock());
+        });
+    };
+    fail::cfg_callback(AFTER_RECEIVE, report_and_wait).unwrap();
+    receives
+}
+
+/// Leaves out the first events, and those during which a periodic task has run.
+fn lower_quartile(mut values: Vec<usize>) -> usize {
+    values.sort_unstable();
+    values[values.len() / 4]
+}
+
 #[test]
 fn a_delivered_event_stays_within_its_budgets() {
-    // One commit wakes the gateway and the worker. If the worker is first, both record the event in the history.
-    fail::cfg(hookgate_delivery::failpoint::AFTER_RECEIVE, "sleep(5)").unwrap();
+    static PAUSE: Mutex<()> = Mutex::new(());
+    let receives = watch_receives(&PAUSE);
     let directory = tempfile::tempdir().unwrap();
     let application = TcpListener::bind("127.0.0.1:0").unwrap();
     let gateway = serve(directory.path(), application.local_addr().unwrap());
@@ -112,10 +133,11 @@ fn a_delivered_event_stays_within_its_budgets() {
 
     let mut costs = Vec::new();
     let first_commit = commit_count(&sequence_file);
-    for request in (1000..1000 + EVENT_COUNT).map(request) {
-        let commits_before = commit_count(&sequence_file);
-        let started = Instant::now();
-        let region = Region::new(ALLOCATOR);
+    let requests: Vec<_> = (1000..1000 + EVENT_COUNT).map(request).collect();
+    let mut region = Region::new(ALLOCATOR);
+    for request in requests {
+        // One commit wakes the gateway and the worker. If the worker were first, both would record the event in the history.
+        let pause = PAUSE.lock().unwrap();
         provider.write_all(request.as_bytes()).unwrap();
         read_until(&mut provider, |response| {
             let is_complete = response.ends_with(b"}");
@@ -126,7 +148,16 @@ fn a_delivered_event_stays_within_its_budgets() {
             );
             is_complete
         });
-        while commit_count(&sequence_file) < commits_before + COMMITS_PER_EVENT {
+        receives.recv_timeout(TIMEOUT).unwrap();
+        // Both are idle now, so each cost covers exactly one delivery and one acceptance.
+        let cost = region.change();
+        costs.push((cost.allocations + cost.reallocations, cost.bytes_allocated));
+        region.reset();
+        let commits_before_deletion = commit_count(&sequence_file);
+        drop(pause);
+
+        let started = Instant::now();
+        while commit_count(&sequence_file) == commits_before_deletion {
             assert!(started.elapsed() < TIMEOUT, "the message was not deleted");
             #[expect(
                 clippy::disallowed_methods,
@@ -134,11 +165,6 @@ fn a_delivered_event_stays_within_its_budgets() {
             )]
             thread::sleep(Duration::from_millis(1));
         }
-        let allocation_stats = region.change();
-        costs.push((
-            allocation_stats.allocations + allocation_stats.reallocations,
-            allocation_stats.bytes_allocated,
-        ));
     }
 
     // The margin is for the worker's first receive and for maintenance.
@@ -147,9 +173,8 @@ fn a_delivered_event_stays_within_its_budgets() {
         commits < COMMITS_PER_EVENT * EVENT_COUNT + EVENT_COUNT / 2,
         "{EVENT_COUNT} events took {commits} commits"
     );
-    // The lower quartile leaves out the first events, and those during which a periodic task has run.
-    costs.sort_unstable();
-    let (allocations, bytes) = costs[costs.len() / 4];
+    let (allocations, bytes) = costs.into_iter().unzip();
+    let (allocations, bytes) = (lower_quartile(allocations), lower_quartile(bytes));
     assert!(
         allocations <= MAX_ALLOCATIONS && bytes <= MAX_BYTES,
         "an event takes {allocations} allocations of {bytes} bytes; the budgets are {MAX_ALLOCATIONS} and {MAX_BYTES}\n\
