@@ -85,10 +85,12 @@ pub use model::state::TenantState;
 pub use operations::accounts::{Account, EarlierEvents, UnboundAccount};
 pub use operations::activity::{Activity, ActivityCounts, Health, LatestResults};
 pub use operations::call::ManagedBy;
+pub use operations::event_filter::EventFilter;
 pub use operations::events::{
-    Event, EventFilter, EventMessage, EventState, Gap, GapList, StoredMessage, StoredRequest,
-    Timeline, TimelineEntry, TimelineList,
+    Event, EventMessage, EventState, StoredMessage, StoredRequest, Timeline, TimelineEntry,
+    TimelineList,
 };
+pub use operations::gaps::{Gap, GapList};
 pub use operations::plugins::Plugin;
 pub use operations::queue::{QueueMove, QueueSettings, TenantQueue};
 pub use operations::rejections::{RejectedDelivery, RejectedRequest};

@@ -6,9 +6,11 @@
 pub(crate) mod accounts;
 pub(crate) mod activity;
 pub(crate) mod call;
+pub(crate) mod event_filter;
 pub(crate) mod events;
 mod failures;
 mod file_tenants;
+pub(crate) mod gaps;
 mod history_tenants;
 pub(crate) mod keys;
 pub(crate) mod objects;

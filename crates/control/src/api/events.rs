@@ -16,9 +16,9 @@ use super::scoped::Scoped;
 use super::state::ApiState;
 use super::waiting;
 use crate::host::preview::{EventPreview, PreviewInput};
-use crate::operations::events::{
-    self, EventFilter, GapList, StoredMessage, Timeline, TimelineList,
-};
+use crate::operations::event_filter::EventFilter;
+use crate::operations::events::{self, StoredMessage, Timeline, TimelineList};
+use crate::operations::gaps::{GapList, gap_list};
 use crate::operations::scope::check_terms;
 use crate::operations::search::{EventList, PageOptions, search};
 use crate::problem::{ApiError, ApiResult};
@@ -190,7 +190,7 @@ async fn list_gaps(
     QueryParameters(filter): QueryParameters<EventFilter>,
 ) -> ApiResult<Response> {
     let filter = filter.restrict_to(&tenant.scope, tenant.now())?;
-    let list = tenant.with_history(move |store, scope| events::gap_list(store, scope, &filter));
+    let list = tenant.with_history(move |store, scope| gap_list(store, scope, &filter));
     Ok(reply::json(StatusCode::OK, &list.await?))
 }
 

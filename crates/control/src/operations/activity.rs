@@ -8,8 +8,8 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use super::Control;
-use super::events::{Gap, visible_gaps};
 use super::failures::{RECENT_FAILURE_MS, has_undelivered_events};
+use super::gaps::{Gap, visible_gaps};
 use super::scope::TenantScope;
 use crate::host::delivery::BacklogStatus;
 use crate::problem::ApiResult;

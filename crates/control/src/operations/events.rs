@@ -4,19 +4,18 @@ use std::collections::BTreeMap;
 
 use axum::http::StatusCode;
 use data_encoding::BASE64;
-use hookgate_config::units::{Moment, Period};
 use hookgate_history::{self as history, EventSummary, Filter, HistoryStore, Order, State};
 use hookgate_message::Message;
 use hookgate_schema::api::Timestamp;
-use hookgate_schema::parse_account;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use utoipa::ToSchema;
 
-use super::scope::{TenantScope, check_terms};
+use super::event_filter::scope_filter;
+use super::gaps::{Gap, visible_gaps};
+use super::scope::TenantScope;
 use crate::host::delivery::Wait;
-use crate::problem::{ApiError, ApiResult, Finding};
-use crate::time::{self, SearchTime};
+use crate::problem::{ApiError, ApiResult};
 
 /// The state of an event at a destination.
 #[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
@@ -57,156 +56,6 @@ macro_rules! convert_states {
 }
 
 convert_states!(State => EventState, EventState => State);
-
-/// Selects events. An event must match every condition that is set.
-#[derive(Default, Serialize, Deserialize, ToSchema, utoipa::IntoParams)]
-#[serde(deny_unknown_fields)]
-#[into_params(parameter_in = Query)]
-pub struct EventFilter {
-    /// Without a tenant in the path: the tenant's name. It need not exist any more.
-    pub(super) tenant: Option<String>,
-    /// The source, as `OWNER/SOURCE` or by its name. `*` matches any text. A shared source includes the events of bound accounts,
-    /// but within one tenant a name alone is one of its own sources.
-    source: Option<String>,
-    /// The event type. `*` matches any text.
-    #[serde(rename = "type")]
-    kind: Option<String>,
-    /// The provider's id, or the `ce-id`.
-    id: Option<String>,
-    /// The ordering key, or the message group.
-    key: Option<String>,
-    /// The provider's account, at a shared source.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    account: Option<String>,
-    /// The state at `destination`, or at any destination.
-    state: Option<EventState>,
-    /// A destination that has attempted or stored the event.
-    destination: Option<String>,
-    /// The earliest time of arrival. It may also be relative, as in `today`, `7d` or `2 hours ago`.
-    #[schema(value_type = Option<Timestamp>)]
-    #[param(value_type = Option<Timestamp>)]
-    since: Option<SearchTime>,
-    /// The time before which the event arrived. The same date as in `since` selects that whole day.
-    #[schema(value_type = Option<Timestamp>)]
-    #[param(value_type = Option<Timestamp>)]
-    until: Option<SearchTime>,
-    /// A JSON pointer that the source names in `search` and its value, as in `/data/customer=cus_123`. Separate several
-    /// with line feeds.
-    field: Option<String>,
-    /// Any id or ordering key. If no event has that one, the value is used as `text`, and in a search of all tenants also
-    /// as a tenant's name or words of its display name. A replay cannot have this field.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub(super) q: Option<String>,
-    /// Text in the body, the type or an id, in any letter case and however JSON escapes or spaces it, or an id that a destination
-    /// got. Each request reads events for at most 2 seconds, so a page can be empty although more follow. A replay cannot have
-    /// this field.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub(super) text: Option<String>,
-}
-
-impl EventFilter {
-    fn period(&self, now: u64) -> Period {
-        let [since, until] = [&self.since, &self.until].map(|end| end.as_ref()?.resolve(now));
-        Period::new(since, until)
-    }
-
-    /// Returns the warnings about the period.
-    pub(crate) fn warnings(&self, now: u64) -> Vec<Finding> {
-        [("since", &self.since), ("until", &self.until)]
-            .into_iter()
-            .filter_map(|(field, end)| {
-                time::field_warning(field, Moment::warning(end.as_ref()?.text()?))
-            })
-            .chain(time::field_warning("until", self.period(now).warning()))
-            .collect()
-    }
-
-    pub(crate) fn restrict_to(self, scope: &TenantScope, now: u64) -> ApiResult<Filter> {
-        let Period { since, until } = self.period(now);
-        if self.q.is_some() || self.text.is_some() {
-            return Err(ApiError::invalid(
-                "filter",
-                "`q` and `text` work only in a search\nhint: select the events by their id, key, type or time",
-            ));
-        }
-        check_terms([
-            ("source", &self.source),
-            ("type", &self.kind),
-            ("id", &self.id),
-            ("key", &self.key),
-            ("account", &self.account),
-            ("destination", &self.destination),
-            ("field", &self.field),
-        ])?;
-        let destination = self
-            .destination
-            .map(|name| scope.named_destination("destination", &name));
-        let mut fields = self.field.as_deref().map_or(Ok(Vec::new()), parse_fields)?;
-        if let Some(account) = self.account {
-            let account = parse_account(account)
-                .map_err(|error| ApiError::invalid("account", error.to_string()))?;
-            fields.push((history::ACCOUNT_FIELD.into(), account));
-        }
-        Ok(Filter {
-            tenant: scope.selected_tenant(self.tenant)?,
-            source: self.source,
-            kind: self.kind,
-            id: self.id,
-            key: self.key,
-            among: self.state.and_then(|_| scope.visible_destinations()),
-            state: self.state.map(State::from),
-            destination: destination.transpose()?,
-            since,
-            until,
-            fields,
-            term: None,
-        })
-    }
-}
-
-/// Parses the value of `field`.
-fn parse_fields(text: &str) -> ApiResult<Vec<(String, String)>> {
-    let invalid = || ApiError::invalid("field", "write the value as /data/customer=cus_123");
-    let parse_pair = |pair: &str| {
-        let (pointer, value) = pair.split_once('=').ok_or_else(invalid)?;
-        Ok((format!("/{pointer}"), value.to_owned()))
-    };
-    let pairs = text.strip_prefix('/').ok_or_else(invalid)?;
-    pairs.split("\n/").map(parse_pair).collect()
-}
-
-/// Selects all events that the scope can see.
-pub(super) fn scope_filter(scope: &TenantScope) -> Filter {
-    Filter {
-        tenant: scope.tenant_name().map(str::to_owned),
-        ..Filter::default()
-    }
-}
-
-impl From<Filter> for EventFilter {
-    fn from(filter: Filter) -> Self {
-        Self {
-            tenant: None,
-            source: filter.source,
-            kind: filter.kind,
-            id: filter.id,
-            key: filter.key,
-            state: filter.state.map(EventState::from),
-            destination: filter.destination,
-            since: filter.since.map(Timestamp).map(SearchTime::Stored),
-            until: filter.until.map(Timestamp).map(SearchTime::Stored),
-            account: (filter.fields.iter())
-                .find(|(name, _)| name == history::ACCOUNT_FIELD)
-                .map(|(_, account)| account.clone()),
-            field: (filter.fields.iter())
-                .filter(|(pointer, _)| pointer.starts_with('/'))
-                .map(|(pointer, value)| format!("{pointer}={value}"))
-                .reduce(|all, next| format!("{all}\n{next}")),
-            q: None,
-            text: None,
-        }
-    }
-}
 
 /// An event and its states.
 #[derive(Serialize, Deserialize, ToSchema)]
@@ -282,82 +131,6 @@ impl Event {
                 .collect(),
         }
     }
-}
-
-/// A period for which the history may be incomplete, because its store was unavailable or its events were removed early.
-#[derive(Serialize, Deserialize, ToSchema)]
-pub struct Gap {
-    /// The start of the period.
-    pub start: Timestamp,
-    /// The end of the period.
-    pub end: Timestamp,
-    /// True if the events were removed because of the tenant's share or its own retention. Otherwise missing.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub is_removed: bool,
-    /// The number of records that were lost in an outage. If it is 0, all were only written late. It counts the records of all
-    /// tenants, so a tenant token sees at most 1.
-    #[serde(default)]
-    pub lost: u64,
-}
-
-pub(super) fn visible_gaps(gaps: &[history::Gap], scope: &TenantScope) -> Vec<Gap> {
-    let max_lost = if scope.is_restricted() { 1 } else { u64::MAX };
-    let to_api_gap = |gap: &history::Gap| Gap {
-        start: Timestamp(gap.from),
-        end: Timestamp(gap.to),
-        is_removed: false,
-        lost: gap.lost.min(max_lost),
-    };
-    gaps.iter().map(to_api_gap).collect()
-}
-
-/// Returns the gaps of a search or a replay, and a warning if it reaches past the events that are kept.
-pub(super) fn gaps_and_warnings(
-    outages: &[history::Gap],
-    removed: Option<history::RemovedPeriod>,
-    filter: &Filter,
-    scope: &TenantScope,
-) -> (Vec<Gap>, Vec<Finding>) {
-    let early_removal_gap = removed.filter(|period| period.is_early).map(|period| Gap {
-        start: Timestamp(filter.since.unwrap_or(0)),
-        end: Timestamp(period.before),
-        is_removed: true,
-        lost: 0,
-    });
-    let warning = removed.map(|period| Finding {
-        field: String::new(),
-        message: period.describe(filter),
-        hint: None,
-    });
-    (
-        early_removal_gap
-            .into_iter()
-            .chain(visible_gaps(outages, scope))
-            .collect(),
-        Vec::from_iter(warning),
-    )
-}
-
-/// The parts of a period that the history may lack.
-#[derive(Serialize, Deserialize, ToSchema)]
-pub struct GapList {
-    /// The gaps, oldest first.
-    pub gaps: Vec<Gap>,
-    /// The time before which events are no longer kept, if the period reaches past it.
-    pub removed_before: Option<Timestamp>,
-}
-
-pub(crate) fn gap_list(
-    store: &mut HistoryStore,
-    scope: &TenantScope,
-    filter: &Filter,
-) -> ApiResult<GapList> {
-    let outages = store.gaps(filter.since.unwrap_or(0), filter.until.unwrap_or(u64::MAX))?;
-    let removed = store.removed_period(filter)?;
-    Ok(GapList {
-        gaps: gaps_and_warnings(&outages, removed, filter, scope).0,
-        removed_before: removed.map(|period| Timestamp(period.before)),
-    })
 }
 
 /// Everything that is stored about an event.

@@ -10,7 +10,9 @@ use hookgate_schema::api::{NumberOrText, Timestamp};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::events::{Event, EventFilter, Gap, TimelineEntry, gaps_and_warnings};
+use super::event_filter::EventFilter;
+use super::events::{Event, TimelineEntry};
+use super::gaps::{Gap, gaps_and_warnings};
 use super::scope::TenantScope;
 use crate::problem::{ApiError, ApiResult, Finding};
 use crate::time::JobRate;

@@ -12,7 +12,9 @@ use utoipa::ToSchema;
 use uuid::Uuid;
 
 use super::Control;
-use super::events::{Event, EventFilter, Gap, gaps_and_warnings};
+use super::event_filter::EventFilter;
+use super::events::Event;
+use super::gaps::{Gap, gaps_and_warnings};
 use super::scope::{TenantScope, check_terms};
 use crate::problem::{ApiError, ApiResult, Finding};
 
