@@ -188,15 +188,17 @@ impl<'a> Wording<'a> {
         let mut text = String::new();
         for word in replace_phrases(help).split_inclusive(' ') {
             let key = word.trim_matches([' ', '(', ')', ',', '.', ':', ';']);
+            if !key.contains('_') {
+                text.push_str(word);
+                continue;
+            }
             // A provider's option may have the name of a source's key.
             let field = if text.ends_with("source's ") {
                 ""
             } else {
                 self.field
             };
-            let label = Self { field, ..self }.input_label(key);
-            let replacement = match label {
-                _ if !key.contains('_') => key.to_owned(),
+            let replacement = match (Self { field, ..self }).input_label(key) {
                 Some(label) => format!("“{label}”"),
                 None if is_admin_key(key) || self.label(key).is_some() => format!("`{key}`"),
                 None => key.to_owned(),
