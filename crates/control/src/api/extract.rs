@@ -158,6 +158,20 @@ pub(super) struct Paging {
     limit: Option<usize>,
 }
 
+/// Returns the value of a query's `limit`, or its default.
+pub(super) fn page_size(limit: Option<usize>) -> ApiResult<usize> {
+    let invalid_limit_error = || {
+        ApiError::at(
+            StatusCode::BAD_REQUEST,
+            "limit",
+            format!("the value must be from 1 to {MAX_PAGE_SIZE}"),
+        )
+    };
+    Some(limit.unwrap_or(DEFAULT_PAGE_SIZE))
+        .filter(|limit| (1..=MAX_PAGE_SIZE).contains(limit))
+        .ok_or_else(invalid_limit_error)
+}
+
 impl Paging {
     /// Parses `after`.
     pub fn cursor<T: std::str::FromStr>(&self) -> ApiResult<Option<T>> {
@@ -169,16 +183,7 @@ impl Paging {
     }
 
     pub fn limit(&self) -> ApiResult<usize> {
-        let invalid_limit_error = || {
-            ApiError::at(
-                StatusCode::BAD_REQUEST,
-                "limit",
-                format!("the value must be from 1 to {MAX_PAGE_SIZE}"),
-            )
-        };
-        Some(self.limit.unwrap_or(DEFAULT_PAGE_SIZE))
-            .filter(|limit| (1..=MAX_PAGE_SIZE).contains(limit))
-            .ok_or_else(invalid_limit_error)
+        page_size(self.limit)
     }
 
     /// Reads the page. `read` returns up to the given number of items. Returns the items, and the cursor of the last one if

@@ -9,14 +9,12 @@ use tokio::time::timeout;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
-use super::extract::QueryParameters;
+use super::extract::{QueryParameters, page_size};
 use super::reply;
 use super::scoped::Scoped;
 use super::state::ApiState;
 use crate::host::problems::{CurrentFailures, ProblemList, ProblemRequest, ProblemSubject};
-use crate::problem::{ApiError, ApiResult};
-
-const MAX_LIMIT: usize = 1000;
+use crate::problem::ApiResult;
 
 pub(super) fn routes() -> OpenApiRouter<Arc<ApiState>> {
     OpenApiRouter::new()
@@ -44,11 +42,7 @@ async fn list_problems(
     tenant: Scoped,
     QueryParameters(query): QueryParameters<ProblemQuery>,
 ) -> ApiResult<Response> {
-    let limit = query.limit.unwrap_or(ProblemRequest::DEFAULT_LIMIT);
-    if !(1..=MAX_LIMIT).contains(&limit) {
-        let message = format!("the value must be from 1 to {MAX_LIMIT}");
-        return Err(ApiError::invalid("limit", message));
-    }
+    let limit = page_size(query.limit)?;
     let backlogs = match query.about {
         Some(ProblemSubject::Sources) => None,
         Some(ProblemSubject::Destinations) | None => {

@@ -114,6 +114,7 @@ fn a_malformed_target_gets_a_problem() {
         ("GET tenants/%ff", 400),
         ("PUT tenants/a%2Fb", 400),
         ("GET tenants?limit=0", 400),
+        ("GET problems?limit=0", 400),
         ("GET tenants?limit=many", 400),
         ("GET audit?after=x", 400),
     ] {
