@@ -47,16 +47,21 @@ impl Fields {
             ));
         }
         check_origin(request)?;
-        let text = timeout(FORM_TIMEOUT, to_bytes(body, MAX_FORM_BYTES))
+        // A kept form is encoded twice, which may triple its size.
+        let text = timeout(FORM_TIMEOUT, to_bytes(body, 4 * MAX_FORM_BYTES))
             .await
             .map_err(|_| incomplete_form_problem())?;
-        let too_large = |_| {
+        let fields = text.ok().and_then(|text| {
+            let fields = Self::parse(&text);
+            let size = fields.get(KEPT_FORM_FIELD).map_or(text.len(), str::len);
+            (size <= MAX_FORM_BYTES).then_some(fields)
+        });
+        fields.ok_or_else(|| {
             Problem::new(
                 StatusCode::PAYLOAD_TOO_LARGE,
                 "a form must have at most 64 KiB",
             )
-        };
-        Ok(Self::parse(&text.map_err(too_large)?))
+        })
     }
 
     /// Like [`Self::read`], but a form may have a file.
@@ -176,6 +181,21 @@ mod tests {
         match Fields::read_with_file(&parts, body).await {
             Ok(fields) => Ok(fields.file.unwrap().1.len()),
             Err(problem) => Err(problem.status()),
+        }
+    }
+
+    #[tokio::test]
+    async fn a_form_has_at_most_64_kib_whether_or_not_the_sign_in_page_has_kept_it() {
+        for (size, fits) in [(64 << 10, true), ((64 << 10) + 1, false)] {
+            let form = format!("a={}", "+".repeat(size - 2));
+            let kept = form_urlencoded::Serializer::new(String::from("token=a"))
+                .append_pair(KEPT_FORM_FIELD, &form)
+                .finish();
+            for body in [form, kept] {
+                let request = Request::post("/").header("sec-fetch-site", "same-origin");
+                let (parts, body) = request.body(Body::from(body)).unwrap().into_parts();
+                assert_eq!(Fields::read(&parts, body).await.is_ok(), fits, "{size}");
+            }
         }
     }
 
