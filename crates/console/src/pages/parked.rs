@@ -172,6 +172,10 @@ fn chosen_key(visit: &Visit) -> Result<&str> {
         .ok_or_else(|| Problem::not_found("key"))
 }
 
+/// What a retry does with the events of a key.
+pub(super) const RETRY_RULE: &str = "A retry applies the current routes to each event, in order. \
+    It drops the event if they do, or if its destination has been deleted and no other takes it.";
+
 async fn render_key(visit: &Visit, key: &ParkedKey) -> Result<Markup> {
     let all_events = with_query(&visit.link("/events"), &[("key", &key.key)]);
     Ok(html! {
@@ -196,7 +200,7 @@ async fn render_key(visit: &Visit, key: &ParkedKey) -> Result<Markup> {
             } @else {
                 "Fix the cause at the destination"
             }
-            ", then retry. The events are delivered in order."
+            ", then retry. " (RETRY_RULE)
         }
     })
 }

@@ -217,8 +217,9 @@ pub(crate) async fn list(visit: Arc<Visit>) -> Result<Reply> {
         }
     };
     let question = format!(
-        "Retry {}? Each key's events are delivered in order.",
-        summary.describe_key_count(summary.keys)
+        "Retry {}? {}",
+        summary.describe_key_count(summary.keys),
+        parked::RETRY_RULE
     );
     let actions = html! {
         @if let Some(rest) = rest.filter(|_| can_retry) {
