@@ -191,10 +191,13 @@ fn a_route_change_warns_of_waiting_events_even_if_they_cannot_be_counted() {
                 json!([])
             );
         }
-        let warnings = put("routes/all?dry_run=true", &json!({ "to": [] }), 200);
+        let mut warnings = put("routes/all?dry_run=true", &json!({ "to": [] }), 200);
         let message = warnings[0]["message"].as_str();
         assert_eq!(message.and_then(|text| text.split(": ").nth(1)), expected);
 
+        // Unlike an empty `to`, a deletion lets no retry drop a parked event.
+        let is_shared = |warning: &Value| !warning.to_string().contains("a retry will drop");
+        warnings.as_array_mut().unwrap().retain(is_shared);
         let line = format!("DELETE tenants/{tenant}/routes/all");
         let deleted = process.send(&token, &line, &[], "");
         assert_eq!(deleted.status, 204);

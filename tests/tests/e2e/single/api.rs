@@ -14,6 +14,7 @@ mod masking;
 mod operations;
 mod pending_replays;
 mod permissions;
+mod plans;
 mod plugins;
 mod queues;
 mod rates;

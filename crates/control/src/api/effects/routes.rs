@@ -1,5 +1,8 @@
 //! Describes what the change of a route does to new and to waiting events.
 
+use std::collections::BTreeMap;
+
+use hookgate_history::held_backlog;
 use hookgate_schema::RouteSettings;
 
 use super::Planner;
@@ -18,6 +21,15 @@ fn keeps_destinations(old: &RouteSettings, new: Option<&RouteSettings>) -> bool 
     })
 }
 
+/// Returns the destinations that only the new route names.
+fn added_destinations(old: &RouteSettings, new: Option<&RouteSettings>) -> Vec<String> {
+    let names = new.into_iter().flat_map(RouteSettings::destinations);
+    let added = names.filter(|name| !old.destinations().contains(name));
+    added
+        .map(|name| format!("`{}`", name.escape_default()))
+        .collect()
+}
+
 impl Planner<'_> {
     pub(super) async fn changed_route(
         &self,
@@ -25,22 +37,62 @@ impl Planner<'_> {
         replacement: Option<RouteSettings>,
         plan: &mut Plan,
     ) -> ApiResult<()> {
-        let Some(old_route) = self.document.routes.get(&name) else {
+        let old_route = self.document.routes.get(&name);
+        let drops = (replacement.as_ref()).is_some_and(|route| route.destinations().is_empty());
+        // A new route with destinations takes no event away from any.
+        if old_route == replacement.as_ref() || (old_route.is_none() && !drops) {
             return Ok(());
-        };
-        let affects_backlogs = !keeps_destinations(old_route, replacement.as_ref());
+        }
+        let route_with_backlogs =
+            old_route.filter(|old| !keeps_destinations(old, replacement.as_ref()));
+        if route_with_backlogs.is_none() && !self.is_asked {
+            return Ok(());
+        }
         let mut changed = self.document.outline(|_| false);
         changed.routes.remove(&name);
         changed
             .routes
-            .extend(replacement.map(|route| (name, route)));
-        if affects_backlogs {
-            self.waiting_events(old_route, &changed, plan).await?;
+            .extend(replacement.clone().map(|route| (name, route)));
+        let counts = self.counter.waiting().await;
+        if let Some(old_route) = route_with_backlogs {
+            let added = added_destinations(old_route, replacement.as_ref());
+            self.waiting_events(old_route, &added, &changed, counts.as_ref(), plan)
+                .await?;
         }
+        self.held_events(counts.as_ref(), plan);
         if self.is_asked {
+            if drops {
+                self.parked_events(plan).await;
+            }
             self.unrouted_sources(changed, plan).await?;
         }
         Ok(())
+    }
+
+    /// The events of a paused tenant have not been routed yet.
+    fn held_events(&self, counts: Option<&BTreeMap<String, u64>>, plan: &mut Plan) {
+        let name = held_backlog(self.tenant);
+        let count = counts.map_or(Count::Unknown, |counts| {
+            Count::Exactly(counts.get(&name).copied().unwrap_or(0))
+        });
+        if !count.is_zero() {
+            let message = format!(
+                "the new routes will also decide on {}, and may drop, skip or park any of them",
+                count.of("held event")
+            );
+            plan.add_ongoing(name, message);
+        }
+    }
+
+    async fn parked_events(&self, plan: &mut Plan) {
+        let count = self.counter.parked(None).await;
+        if !count.is_zero() {
+            let message = format!(
+                "of {}, a retry will drop those that only this route matches",
+                count.of("parked event")
+            );
+            plan.add_ongoing("parked".into(), message);
+        }
     }
 
     async fn unrouted_sources(&self, changed: TenantDocument, plan: &mut Plan) -> ApiResult<()> {
@@ -64,7 +116,9 @@ impl Planner<'_> {
     async fn waiting_events(
         &self,
         old_route: &RouteSettings,
+        added: &[String],
         changed: &TenantDocument,
+        counts: Option<&BTreeMap<String, u64>>,
         plan: &mut Plan,
     ) -> ApiResult<()> {
         let before = self.document.outline(|_| false).to_config(self.tenant);
@@ -72,10 +126,8 @@ impl Planner<'_> {
         let losing = self
             .state
             .run(move |control| Ok(control.host.destinations_losing_routes(&before, &after)));
-        let (losing, counts) = tokio::join!(losing, self.counter.waiting());
-        let losing = losing?;
+        let losing = losing.await?;
         let count = |name: &String| {
-            let counts = counts.as_ref();
             counts.map_or(Count::Unknown, |counts| {
                 Count::AtMost(counts.get(name).copied().unwrap_or(0))
             })
@@ -107,15 +159,25 @@ impl Planner<'_> {
             names.any(|to| to == *name || format!("{}/{to}", self.tenant) == **name)
         };
         let kept = counts
-            .iter()
+            .into_iter()
             .flatten()
             .filter(|(name, events)| **events > 0 && !losing.contains(*name));
         let kept: Vec<_> = kept.map(|(name, _)| name).filter(is_named).collect();
-        if !kept.is_empty() && self.is_asked {
+        if kept.is_empty() || !self.is_asked {
+            return Ok(());
+        }
+        if added.is_empty() {
             plan.note(format!(
-                "waiting events will still be delivered, there or at a destination that replaces it: {}",
+                "waiting events will still be delivered: {}",
                 list(&kept)
             ));
+        } else {
+            let message = format!(
+                "waiting events will move to {}, unless a route still matches them to their destination: {}",
+                added.join(", "),
+                list(&kept)
+            );
+            plan.add_ongoing(format!("{kept:?} to {added:?}"), message);
         }
         Ok(())
     }
