@@ -109,6 +109,7 @@ impl Planner<'_> {
             Change::DeleteTenant => {
                 if self.is_asked {
                     self.discarded_events(plan).await;
+                    self.erased_history(plan).await;
                     self.erased_account_events(plan).await?;
                 }
                 self.customers(None, GET_404, plan).await?;
@@ -141,6 +142,18 @@ impl Planner<'_> {
                     count.of(&format!("{state} event"))
                 ));
             }
+        }
+    }
+
+    async fn erased_history(&self, plan: &mut Plan) {
+        let filters = vec![Filter::for_tenant(self.tenant)];
+        let count = self.counter.in_history(filters).await;
+        if !count.is_zero() {
+            let message = format!(
+                "the tenant's history of {} will be erased",
+                count.of("event")
+            );
+            plan.add_ongoing("history".into(), message);
         }
     }
 

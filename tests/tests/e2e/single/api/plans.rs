@@ -81,3 +81,14 @@ async fn a_route_that_drops_events_names_the_parked_ones() {
         assert_needs_plan(client, line, json!({ "to": [] }), warning).await;
     }
 }
+
+#[tokio::test]
+async fn a_tenants_deletion_names_its_history() {
+    let application = Application::start().await;
+    let (_site, gateway) = start(&application).await;
+    let client = Client::for_gateway(&gateway);
+    send_until(&gateway, "delivered").await;
+
+    let line = "DELETE tenants/acme?plan=none";
+    client.expect(line, json!({}), 412).await;
+}
