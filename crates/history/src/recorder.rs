@@ -197,6 +197,11 @@ impl Recorder {
             && !shared.progress.borrow().is_behind
     }
 
+    /// Returns whether the store fails or is slow, so that it may lack the latest records.
+    pub fn is_behind(&self) -> bool {
+        self.0.shared.progress.borrow().is_behind
+    }
+
     /// Waits up to a second until [`Self::is_opening`] ends, so that a command finds the store of a process that is ready.
     pub async fn wait_until_open(&self) {
         let mut progress = self.0.shared.progress.subscribe();

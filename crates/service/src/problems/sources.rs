@@ -32,17 +32,18 @@ fn source_problem(kind: ProblemKind, (tenant, source): (&str, &str), text: &str)
 }
 
 /// `recorded` is the history's result if the source is rejecting. It covers all gateways, so this one's count decides only
-/// without a history.
+/// without a history that is up to date.
 fn rejections(
     survey: &Survey,
     (source, ready): (&Source, &ReadySource),
     recorded: Option<&Health>,
 ) -> Option<ListedProblem> {
     let mut streak = ready.rejections.streak();
-    let message = if survey.request.failures.is_some() {
-        let recorded = recorded?;
+    let message = if let Some(recorded) = recorded {
         streak.take_if(|streak| streak.since < recorded.succeeded_at);
         format!("the latest delivery was rejected as {}", recorded.cause)
+    } else if survey.request.failures.is_some() && !survey.gateway.log.history.is_behind() {
+        return None;
     } else {
         streak?;
         "the latest delivery was rejected".to_owned()

@@ -26,6 +26,11 @@ async fn assert_survives_outage(
     until_drained(&gateway).await;
     gateway.assert_metric("hookgate_history_behind", 1).await;
 
+    let forged = setup::order("acme/orders", "another secret", "f1", "f", "");
+    gateway.assert_status(&forged, 401).await;
+    site.expect("status", 0, "acme/orders: the latest delivery was rejected")
+        .await;
+
     repair().await;
     site.until_found("--state delivered", &["a1", "a2", "a3"])
         .await;
