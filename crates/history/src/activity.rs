@@ -4,7 +4,7 @@
 
 use std::collections::BTreeMap;
 
-use hookgate_message::{Context, attribute, header};
+use hookgate_message::{Context, RECOVERED, SPILLED, attribute, header};
 use uuid::Uuid;
 
 use crate::key;
@@ -165,13 +165,33 @@ impl EventRecord {
     pub fn is_test(fields: &[(String, String)]) -> bool {
         fields.iter().any(|(name, _)| name == Self::TEST_FIELD.0)
     }
+
+    /// Returns when the source accepted the provider's request. A test event and a recovered one have none.
+    fn accepted_at(&self) -> Option<u64> {
+        // Few events have these flags, and searching is much faster than parsing.
+        let json = self.message.attribute(attribute::HOOKGATE);
+        let json = json.filter(|json| json.contains(SPILLED) || json.contains(RECOVERED));
+        match json.map(serde_json::from_str::<Context<'_>>) {
+            _ if Self::is_test(&self.fields) => None,
+            Some(Ok(context)) if context.has_flag(RECOVERED) => None,
+            Some(Ok(context)) if context.has_flag(SPILLED) => Some(context.received_at),
+            Some(_) | None => Some(self.queued_at),
+        }
+    }
 }
 
 impl Tally {
-    /// Counts a delivery that was accepted or was a duplicate.
-    pub fn count_received(&mut self, (tenant, source): (&str, &str), measure: u32, at: u64) {
+    /// Counts a delivery that was a duplicate.
+    pub fn count_duplicate(&mut self, source: (&str, &str), at: u64) {
+        update(&mut self.0, source.0, |tally| {
+            tally.count(at, measure::DUPLICATE);
+        });
+        self.record_source_success(source, at);
+    }
+
+    fn record_source_success(&mut self, (tenant, source): (&str, &str), at: u64) {
         update(&mut self.0, tenant, |tally| {
-            update(&mut tally.count(at, measure).sources, source, |health| {
+            update(&mut tally.sources, source, |health| {
                 health.record_success(at);
             });
         });
@@ -209,12 +229,11 @@ impl Tally {
                     .attribute(attribute::SOURCE)
                     .unwrap_or_default();
                 if let Some(source) = source.trim_start_matches('/').split_once('/') {
-                    if EventRecord::is_test(&event.fields) {
-                        update(&mut self.0, source.0, |tally| {
-                            tally.count(event.queued_at, measure::ACCEPTED);
-                        });
-                    } else {
-                        self.count_received(source, measure::ACCEPTED, event.queued_at);
+                    update(&mut self.0, source.0, |tally| {
+                        tally.count(event.queued_at, measure::ACCEPTED);
+                    });
+                    if let Some(at) = event.accepted_at() {
+                        self.record_source_success(source, at);
                     }
                     self.record_account(source, event);
                 }

@@ -29,7 +29,7 @@ use tokio::sync::watch;
 use tokio::time::{Instant, timeout, timeout_at};
 use trimmer::TenantRetentions;
 
-use crate::activity::{Tally, measure};
+use crate::activity::Tally;
 use crate::key;
 use crate::record::{DeliveryRecord, EventRecord, Record, Step, tenant_of};
 use crate::settings::{HistorySettings, Location};
@@ -308,7 +308,7 @@ impl Recorder {
     /// Counts a duplicate of an event, and returns whether to record it. Anyone who has captured a delivery can repeat it.
     pub fn should_sample_duplicate(&self, source: (&str, &str), id: &str) -> bool {
         self.should_sample(&self.0.duplicates, source.0, (source, id), |tally, now| {
-            tally.count_received(source, measure::DUPLICATE, now);
+            tally.count_duplicate(source, now);
         })
     }
 

@@ -20,6 +20,33 @@ fn total(store: &mut HistoryStore, tenant: Option<&str>, period: Period, after: 
         .total
 }
 
+#[test]
+fn an_event_from_the_spill_or_from_recovery_does_not_end_later_rejections() {
+    for (flag, arrival, is_failing) in [
+        ("spilled", 0, true),
+        ("spilled", 20, false),
+        ("recovered", 20, true),
+    ] {
+        let sample = Sample {
+            context: json!({ "flags": [flag] }),
+            ..Sample::new("a", arrival)
+        };
+        let mut tally = Tally::default();
+        tally.count_rejected("acme/orders", "bad-signature", START_MS + 10);
+        tally.record(&Record::Event(EventRecord {
+            queued_at: START_MS + 30,
+            ..sample.event()
+        }));
+        let tenant = &tally.0["acme"];
+        assert_eq!(
+            tenant.sources["orders"].is_failing(),
+            is_failing,
+            "{flag} at {arrival}"
+        );
+        assert_eq!(tenant.counts.values().sum::<u64>(), 2);
+    }
+}
+
 contract! {
     fn counts_add_up_by_tenant_and_old_slots_are_reused(site) {
         let mut store = site.store();
