@@ -155,3 +155,15 @@ scenario('a tenant that a global route serves sees its own part of the problems 
   await problemWith(sample, { kind: 'destination-paused', destination: 'acme/(global)', events: 1 }, 'acme', token);
   assert.doesNotMatch(JSON.stringify(await problems(sample, 'acme', token)), /archive|globex|private/);
 });
+
+scenario("a tenant's problem at a global destination has neither the age nor the error of another tenant's", { sections: GLOBAL }, async ({ sample }) => {
+  sample.respond = (path, body) => [path === '/archive' ? 503 : 200, body];
+  for (const name of ['acme', 'globex']) {
+    await sample.addTenant(name);
+    await sample.send(name, { customer: `stuck-${name}` });
+    await problemWith(sample, { destination: 'archive', events: 1 }, name);
+  }
+  const problem = await problemWith(sample, { destination: 'archive', events: 1 }, 'globex');
+  assert.deepEqual([problem.since ?? null, problem.error ?? null], [null, null]);
+  assert.ok((await problemWith(sample, { destination: 'archive', events: 2 })).since);
+});

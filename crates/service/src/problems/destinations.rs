@@ -154,6 +154,13 @@ impl Candidate<'_> {
         problem.tenant = survey.owner_of(name).map(str::to_owned);
         problem.destination = Some(name.to_owned());
         problem.events = Some(self.events).filter(|events| *events > 0);
+        // The details may be those of another tenant's events.
+        let mut waiting = self.backlog.into_iter().flat_map(|it| &it.events_by_tenant);
+        let details = if waiting.all(|(tenant, _)| survey.selects(tenant)) {
+            details
+        } else {
+            BacklogDetails::default()
+        };
         problem.since = paused_since.or(details.oldest.map(Timestamp));
         if problem.kind != ProblemKind::DestinationUnavailable {
             problem.error = problem.error.or(details.error);
