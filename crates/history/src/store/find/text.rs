@@ -4,6 +4,7 @@
 
 use std::borrow::Cow;
 
+use hookgate_template::charset;
 use percent_encoding::percent_decode;
 
 use super::ids::spellings;
@@ -162,6 +163,11 @@ impl TextPattern {
     }
 
     pub fn is_in_body(&self, body: &[u8], content_type: Option<&str>) -> bool {
+        let converted = charset::to_utf8(content_type.unwrap_or_default(), body);
+        self.is_in_utf8(converted.as_deref().unwrap_or(body), content_type)
+    }
+
+    fn is_in_utf8(&self, body: &[u8], content_type: Option<&str>) -> bool {
         let media_type = content_type.and_then(|text| text.split(';').next());
         let is_form = media_type.is_some_and(|name| name.trim().eq_ignore_ascii_case(FORM));
         let text = String::from_utf8_lossy(body);
@@ -176,6 +182,25 @@ impl TextPattern {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn text_is_found_in_other_charsets() {
+        let utf16: Vec<_> = "\"Jürgen\""
+            .encode_utf16()
+            .flat_map(u16::to_le_bytes)
+            .collect();
+        for (content_type, body) in [
+            (
+                "application/json; charset=iso-8859-1",
+                &b"\"J\xfcrgen\""[..],
+            ),
+            (&format!("{FORM}; charset=iso-8859-1"), b"n=J%FCrgen"),
+            ("application/json; charset=utf-16le", &utf16),
+        ] {
+            let is_found = TextPattern::new("Jürgen").is_in_body(body, Some(content_type));
+            assert!(is_found, "{content_type}");
+        }
+    }
 
     #[test]
     fn text_is_found_however_it_is_escaped_or_spaced() {
