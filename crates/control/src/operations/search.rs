@@ -71,12 +71,16 @@ pub struct TextScan {
     /// The tenants whose events are in this page because `q` is their name, or is in their display name. Missing if there are none.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub tenants: Vec<String>,
+    /// The number of events that did not match, and whose bodies are not stored.
+    #[serde(default)]
+    pub without_body: u64,
 }
 
 impl From<Scan> for TextScan {
     fn from(scan: Scan) -> Self {
         Self {
             events: scan.events,
+            without_body: scan.without_body,
             oldest: scan.reached.map(Timestamp),
             tenants: scan.tenants.into_iter().collect(),
         }
@@ -191,6 +195,13 @@ pub(crate) fn search(
     };
     if let Some(scan) = &mut scan {
         warnings.extend(damage_warning(&scan.damaged));
+        warnings.extend(
+            Scan::unstored_warning(scan.without_body).map(|message| Finding {
+                field: String::new(),
+                message,
+                hint: None,
+            }),
+        );
         payloads.damaged.append(&mut scan.damaged);
     }
     let to_api_event = |event: EventSummary| Event {

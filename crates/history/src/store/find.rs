@@ -45,6 +45,17 @@ pub struct Scan {
     pub tenants: BTreeSet<String>,
     /// The events whose payloads could not be searched.
     pub damaged: BTreeSet<Uuid>,
+    /// The number of events that did not match, and whose bodies are not stored.
+    pub without_body: u64,
+}
+
+impl Scan {
+    /// Returns the warning about this number of events [without a body](Self::without_body), if there are any.
+    pub fn unstored_warning(count: u64) -> Option<String> {
+        (count > 0).then(|| {
+            format!("events whose bodies are not stored could not be searched for text: {count}")
+        })
+    }
 }
 
 /// Decides whether events have a term.
@@ -224,7 +235,9 @@ impl HistoryStore {
                 scan.tenants.insert(tenant.to_owned());
                 is_match = true;
             }
-            if let Some(row) = payloads.get(&event.delivery).filter(|_| !is_match) {
+            let row = payloads.get(&event.delivery);
+            scan.without_body += u64::from(!is_match && row.is_none());
+            if let Some(row) = row.filter(|_| !is_match) {
                 match row
                     .bytes(1)
                     .ok()

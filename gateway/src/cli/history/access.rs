@@ -64,7 +64,11 @@ impl History {
                 let payloads = store.payloads(&page.limit_to_batch())?;
                 Ok((page, payloads))
             }
-            Self::Remote(api) => api.search(filter, Order::OldestFirst, (after, limit), true),
+            Self::Remote(api) => {
+                let (page, payloads, _) =
+                    api.search(filter, Order::OldestFirst, (after, limit), true)?;
+                Ok((page, payloads))
+            }
         }
     }
 

@@ -27,6 +27,7 @@ struct SearchPage {
     next: Option<Uuid>,
     #[serde(default)]
     damaged: BTreeSet<Uuid>,
+    scan: Option<api::TextScan>,
     #[serde(flatten)]
     omissions: GapList,
 }
@@ -72,7 +73,7 @@ impl RemoteHistory {
         order: Order,
         (after, limit): (Option<Uuid>, usize),
         has_payloads: bool,
-    ) -> Result<(Page, Payloads)> {
+    ) -> Result<(Page, Payloads, Option<api::TextScan>)> {
         let mut query = query_parameters(filter);
         query.extend([
             ("after", after.map(|after| after.to_string())),
@@ -111,6 +112,7 @@ impl RemoteHistory {
                 removed,
             },
             payloads,
+            page.scan,
         ))
     }
 

@@ -1,11 +1,11 @@
 //! Searches for any id or text, as the console's Find box does.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::io::Write;
 use std::path::Path;
 
 use hookgate_control::ControlStore;
-use hookgate_history::{Filter, Order, Page, SearchTerm};
+use hookgate_history::{Filter, Order, Page, Scan, SearchTerm};
 use uuid::Uuid;
 
 use crate::cli::admin_client::{AdminClientError, Result, load_running_config};
@@ -41,15 +41,20 @@ fn read_page(
     history: &mut History,
     filter: &Filter,
     paging: (Option<Uuid>, usize),
-) -> Result<(Page, BTreeSet<Uuid>)> {
+) -> Result<(Page, Scan)> {
     Ok(match history {
         History::Local(store) => {
             let (page, scan) = store.find(filter, Order::NewestFirst, paging, || false)?;
-            (page, scan.unwrap_or_default().damaged)
+            (page, scan.unwrap_or_default())
         }
         History::Remote(api) => {
-            let (page, payloads) = api.search(filter, Order::NewestFirst, paging, false)?;
-            (page, payloads.damaged)
+            let (page, payloads, scan) = api.search(filter, Order::NewestFirst, paging, false)?;
+            let scan = Scan {
+                damaged: payloads.damaged,
+                without_body: scan.unwrap_or_default().without_body,
+                ..Scan::default()
+            };
+            (page, scan)
         }
     })
 }
@@ -89,10 +94,12 @@ impl TermArgs {
             next: after,
             ..Page::default()
         };
+        let mut without_body = 0;
         loop {
-            let (page, damaged) =
+            let (page, scan) =
                 read_page(history, &filter, (found.next, limit - found.events.len()))?;
-            for delivery in damaged {
+            without_body += scan.without_body;
+            for delivery in scan.damaged {
                 writeln!(
                     err,
                     "warning: the payload of delivery {delivery} is damaged, and was not searched"
@@ -100,6 +107,9 @@ impl TermArgs {
             }
             found.append(page);
             if found.next.is_none() || found.events.len() >= limit {
+                if let Some(warning) = Scan::unstored_warning(without_body) {
+                    writeln!(err, "warning: {warning}")?;
+                }
                 return Ok(found);
             }
         }

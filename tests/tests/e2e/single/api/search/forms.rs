@@ -87,3 +87,36 @@ async fn sent_ids_escaped_text_and_display_names_are_found_by_the_api_and_the_co
             .await;
     }
 }
+
+#[tokio::test]
+async fn a_search_for_text_says_how_many_bodies_are_not_stored() {
+    let application = Application::start().await;
+    let site = site_with("[history]\n");
+    let gateway = site.serve().await;
+    let client = Client::for_gateway(&gateway);
+    client.onboard("acme", &application).await;
+    let mut source = orders_source();
+    source["store_bodies"] = false.into();
+    client
+        .expect("PUT tenants/acme/sources/orders", source, 200)
+        .await;
+    send(&gateway, "acme", "a1").await;
+    until("the event is delivered", async || {
+        ids(&client.get("events?state=delivered").await) == "a1"
+    })
+    .await;
+
+    let warning = "events whose bodies are not stored could not be searched for text: 1";
+    let page = client.get("events?q=needle").await;
+    assert_eq!(page["warnings"][0]["message"], warning);
+    let url = format!("http://{}", client.0);
+    let variables = [
+        ("HOOKGATE_API_URL", &*url),
+        ("HOOKGATE_API_TOKEN", ADMIN_TOKEN),
+    ];
+    let remote = Site::for_gateway(setup::directory(), &variables);
+    for site in [&*site, &remote] {
+        site.expect("history search --text needle", 0, warning)
+            .await;
+    }
+}
