@@ -189,29 +189,34 @@ fn execute(
     }
     let token = token.or_else(|| settings.admin_token_directories.gateway_token());
     let mut search = ClaimSearch::new(&loaded, events);
-    if should_forget {
-        let who = hookgate_worker::hosted::commands::operator(None);
-        let objects: Vec<_> = keys.iter().map(|key| format!("claims/{key}")).collect();
-        let records = objects
-            .iter()
-            .map(|object| hookgate_control::CommandRecord {
-                who: &who,
-                action: "forget",
-                tenant: None,
-                object,
-                detail: "",
-            });
-        super::audit::record(&options.config, &records.collect::<Vec<_>>(), err);
-    }
     // The store's connections need the runtime when they are dropped.
     let _context = runtime.enter();
     let access = runtime.block_on(with_timeout(Box::pin(ClaimAccess::open(
         settings, &secrets, token,
     ))))?;
+    let mut forgotten = Vec::new();
     let find = |event: &str, key: &str, err: &mut dyn Write| {
-        runtime.block_on(access.find(event, key, should_forget, &mut search, err))
+        let found = runtime.block_on(access.find(event, key, should_forget, &mut search, err))?;
+        if found.report.forgotten {
+            forgotten.push((key.to_owned(), format!("claims/{key}")));
+        }
+        Ok(found)
     };
-    report_each(events, &keys, (options.json, should_forget), find, out, err)
+    let code = report_each(events, &keys, (options.json, should_forget), find, out, err);
+    if !forgotten.is_empty() {
+        let who = hookgate_worker::hosted::commands::operator(None);
+        let records = forgotten
+            .iter()
+            .map(|(key, object)| hookgate_control::CommandRecord {
+                who: &who,
+                action: "forget",
+                tenant: key.split_once('.').map(|(tenant, _)| tenant),
+                object,
+                detail: "",
+            });
+        super::audit::record(&options.config, &records.collect::<Vec<_>>(), err);
+    }
+    code
 }
 
 fn parse_claim_keys(events: &[String]) -> Result<Vec<String>, ClaimsError> {

@@ -42,7 +42,9 @@ async fn claim_response(all: &Scoped, event: String, should_forget: bool) -> Api
     };
     check_terms([("event", &Some(event))])?;
     if should_forget {
-        all.audit("forget", format!("claims/{key}")).await?;
+        let (tenant, _) = key.split_once('.').unwrap_or_default();
+        all.audit_in_detail(tenant, "forget", format!("claims/{key}"), String::new())
+            .await?;
     }
     let claim = all.with_delivery_host(|host| async move {
         let claim = host.claim(&key, should_forget).await;

@@ -46,12 +46,25 @@ async fn changes_beside_the_configuration_are_in_the_audit_log() {
         ),
         (
             "claims forget acme/orders/a1",
-            "forget|claims/acme.orders.a1|",
+            "forget|tenants/acme/claims/acme.orders.a1|",
         ),
     ] {
         site.run(command, 0).await;
         assert_contains(&latest_change(client).await, &format!("command|{expected}"));
     }
+
+    site.run("claims forget acme/orders/unknown", 1).await;
+    assert_contains(&latest_change(client).await, "claims/acme.orders.a1|");
+    let forget = json!({ "event": "acme/orders/b1" });
+    client.expect("POST claims/forget", forget, 200).await;
+    let records = client.get("audit?tenant=acme&limit=2").await["items"].take();
+    assert_eq!(
+        [&records[0]["object"], &records[1]["object"]],
+        [
+            "tenants/acme/claims/acme.orders.b1",
+            "tenants/acme/claims/acme.orders.a1"
+        ]
+    );
 
     let erasure = json!({ "tenant": "acme", "id": "b1" });
     client
