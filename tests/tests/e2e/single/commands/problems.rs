@@ -43,6 +43,8 @@ async fn status_lists_whatever_keeps_events_from_arriving_until_it_is_solved() {
     let expected = json!([["source-rejecting", 1], ["source-unrouted", null]]);
     until_problems(&site, expected).await;
     assert_eq!(state().await, "active");
+    let listed = site.json("destinations list").await;
+    assert_eq!(listed["items"][0]["state"], "active");
 
     application.mock.reject("/acme/orders b1", 503);
     for id in ["b1", "b2"] {
