@@ -129,14 +129,6 @@ fn parse_fields(text: &str) -> ApiResult<Vec<(String, String)>> {
     pairs.split("\n/").map(parse_pair).collect()
 }
 
-/// Selects all events that the scope can see.
-pub(super) fn scope_filter(scope: &TenantScope) -> Filter {
-    Filter {
-        tenant: scope.tenant_name().map(str::to_owned),
-        ..Filter::default()
-    }
-}
-
 impl From<Filter> for EventFilter {
     fn from(filter: Filter) -> Self {
         Self {

@@ -11,7 +11,6 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use utoipa::ToSchema;
 
-use super::event_filter::scope_filter;
 use super::gaps::{Gap, visible_gaps};
 use super::scope::TenantScope;
 use crate::host::delivery::Wait;
@@ -232,6 +231,14 @@ impl TimelineEntry {
             latency_ms: entry.latency_ms,
             detail: (!is_hidden).then_some(entry.detail),
         }
+    }
+}
+
+/// Selects all events that the scope can see.
+fn scope_filter(scope: &TenantScope) -> Filter {
+    Filter {
+        tenant: scope.tenant_name().map(str::to_owned),
+        ..Filter::default()
     }
 }
 
