@@ -15,6 +15,7 @@ use hyper::body::Incoming;
 use rustix::process::{Pid, Signal, kill_process};
 use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio::process::{Child, Command};
+use tokio::sync::{OwnedRwLockWriteGuard, RwLock};
 use tokio::time::timeout;
 
 use crate::gateway::{START_TIMEOUT, program_command};
@@ -142,6 +143,8 @@ struct State {
     body_check: Option<BodyCheck>,
     /// The number of requests after which the destination stops responding.
     hang_after: Option<usize>,
+    /// Responses wait while this is locked for writing.
+    gate: Arc<RwLock<()>>,
 }
 
 /// A mock HTTP destination that runs in the test process.
@@ -174,6 +177,8 @@ impl Destination {
         let collected_body = body.collect().await.ok();
         let complete_request = collected_body.map(|body| (head.headers, body.to_bytes()));
         let (status, reason) = self.record(key, event, complete_request)?;
+        let gate = Arc::clone(&self.state().gate);
+        drop(gate.read().await);
         Some((status, reason.to_owned()))
     }
 
@@ -220,6 +225,12 @@ impl Destination {
     /// respond to new requests again.
     pub fn hang_after(&self, calls: Option<usize>) {
         self.state().hang_after = calls;
+    }
+
+    /// Delays the responses until the result is dropped. The requests are still processed.
+    pub async fn delay_responses(&self) -> OwnedRwLockWriteGuard<()> {
+        let gate = Arc::clone(&self.state().gate);
+        gate.write_owned().await
     }
 
     /// Returns the headers and body of the most recent request.

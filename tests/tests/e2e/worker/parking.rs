@@ -97,7 +97,9 @@ async fn a_full_file_acknowledges_nothing_reports_why_and_continues_once_there_i
     prlimit(worker.pid(), Resource::Fsize, original_limit).unwrap();
     site.until_drained().await;
     site.destination.recover();
+    let delay = site.destination.delay_responses().await;
     site.json("parked retry --all --rate 5").await;
+    site.destination.until_calls(1).await;
 
     // An event that was delivered but cannot be removed from the parking store must not be sent again.
     let failures = || site.log().matches("the parking store failed").count();
@@ -112,6 +114,7 @@ async fn a_full_file_acknowledges_nothing_reports_why_and_continues_once_there_i
         },
     )
     .unwrap();
+    drop(delay);
     until("the retry fails", || async { failures() > failures_before }).await;
     prlimit(worker.pid(), Resource::Fsize, original_limit).unwrap();
     until("all have their effect", || site.is_consumed(30)).await;
