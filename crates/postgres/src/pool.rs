@@ -2,7 +2,9 @@
 //!
 //! Connections are opened and served on a runtime of their own, so that asynchronous and blocking callers can share them. A
 //! caller takes whichever is first, a new connection or one that is returned, so a slow login delays nobody while others work.
+//! Waiting callers are served in order.
 
+use std::collections::VecDeque;
 use std::ops::{Deref, DerefMut};
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, MutexGuard, Once, PoisonError, Weak};
@@ -11,7 +13,7 @@ use std::time::{Duration, Instant};
 use hookgate_delivery::outcome::Failure;
 use hookgate_sql::PooledClient;
 use hookgate_sql::postgres::{is_reusable_after, runtime};
-use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 use tokio::time::{sleep, timeout};
 use tokio_postgres::Client;
 use tokio_util::task::AbortOnDropHandle;
@@ -51,6 +53,8 @@ struct Link {
 struct PoolState {
     connector: Arc<Connector>,
     idle: Vec<Link>,
+    /// The callers that found no idle connection, oldest first.
+    waiting: VecDeque<oneshot::Sender<Link>>,
     failed_at: Option<Instant>,
 }
 
@@ -80,7 +84,6 @@ pub(crate) struct Pool {
     /// Each open connection has a clone.
     open_marker: Arc<()>,
     state: Mutex<PoolState>,
-    returned: Notify,
     sweeper: Once,
 }
 
@@ -96,9 +99,9 @@ impl Pool {
             state: Mutex::new(PoolState {
                 connector: Arc::new(connector),
                 idle: Vec::new(),
+                waiting: VecDeque::new(),
                 failed_at: None,
             }),
-            returned: Notify::new(),
             sweeper: Once::new(),
         })
     }
@@ -138,9 +141,9 @@ impl Pool {
                  hint: look for slow statements, or raise the database's `max_connections`"
             ))
         })?;
-        let link = match self.take_idle() {
-            Some(link) => link,
-            None => Box::pin(self.wait_for_link()).await?,
+        let link = match self.take_idle_or_queue() {
+            Ok(link) => link,
+            Err(turn) => Box::pin(self.wait_for_link(turn)).await?,
         };
         Ok(Connection {
             pool: Arc::clone(self),
@@ -151,56 +154,63 @@ impl Pool {
         })
     }
 
-    /// Takes the most recently used connection, so that the others can expire.
-    fn take_idle(&self) -> Option<Link> {
+    /// Takes the most recently used connection, so that the others can expire. Without one, the caller gets a place in line.
+    fn take_idle_or_queue(&self) -> Result<Link, oneshot::Receiver<Link>> {
         let mut state = self.state();
-        loop {
-            let link = state.idle.pop()?;
+        while let Some(link) = state.idle.pop() {
             if state.is_usable(&link) {
-                return Some(link);
-            }
-        }
-    }
-
-    fn put_back(&self, link: Link) {
-        self.state().idle.push(link);
-        self.returned.notify_waiters();
-    }
-
-    async fn wait_for_link(self: &Arc<Self>) -> Result<Link, Failure> {
-        let mut opening = Box::pin(self.open());
-        loop {
-            let returned = self.returned.notified();
-            if let Some(link) = self.take_idle() {
                 return Ok(link);
             }
+        }
+        let (caller, turn) = oneshot::channel();
+        state.waiting.retain(|caller| !caller.is_closed());
+        state.waiting.push_back(caller);
+        Err(turn)
+    }
+
+    /// Gives a connection to the first caller that still waits, so that no newer caller can take it.
+    fn put_back(&self, mut link: Link) {
+        let mut state = self.state();
+        if !state.is_usable(&link) {
+            return;
+        }
+        while let Some(caller) = state.waiting.pop_front() {
+            match caller.send(link) {
+                Ok(()) => return,
+                Err(unwanted) => link = unwanted,
+            }
+        }
+        state.idle.push(link);
+    }
+
+    async fn wait_for_link(
+        self: &Arc<Self>,
+        mut turn: oneshot::Receiver<Link>,
+    ) -> Result<Link, Failure> {
+        loop {
             tokio::select! {
-                () = returned => {}
-                result = &mut opening => {
-                    result?;
-                    // Another caller may have taken the new connection.
-                    opening.set(self.open());
-                }
+                biased;
+                Ok(link) = &mut turn => return Ok(link),
+                // The new connection may go to an earlier caller.
+                result = self.open() => result?,
             }
         }
     }
 
-    /// Adds an idle connection. While others are open, as when the server has reached its limit, attempts and the failure are
+    /// Adds a connection. While others are open, as when the server has reached its limit, attempts and the failure are
     /// delayed, so that the caller can take one of those instead.
     async fn open(self: &Arc<Self>) -> Result<(), Failure> {
-        let pause = async || {
-            let failed_at = self.state().failed_at.filter(|_| self.has_connections());
-            if let Some(rest) = failed_at.and_then(|at| RECONNECT_PAUSE.checked_sub(at.elapsed())) {
-                sleep(rest).await;
-            }
-        };
-        pause().await;
+        let failed_at = self.state().failed_at.filter(|_| self.has_connections());
+        if let Some(rest) = failed_at.and_then(|at| RECONNECT_PAUSE.checked_sub(at.elapsed())) {
+            sleep(rest).await;
+        }
         let socket = Arc::clone(&self.sockets).acquire_owned().await.ok();
         // The attempt continues without its caller, who may have less time than the search for the primary takes.
         let attempt = runtime().spawn(Arc::clone(self).connect(socket)).await;
         let result = attempt.unwrap_or_else(|error| Err(Failure::unavailable(error.to_string())));
-        if result.is_err() {
-            pause().await;
+        // A concurrent attempt that succeeded may already have cleared `failed_at`.
+        if result.is_err() && self.has_connections() {
+            sleep(RECONNECT_PAUSE).await;
         }
         result
     }

@@ -1,6 +1,7 @@
 //! Tests the pool that the stores share: its limits, new hosts and passwords, and commits that no standby has.
 
 use std::net::{IpAddr, Ipv4Addr, TcpListener};
+use std::pin::pin;
 
 use futures_util::FutureExt as _;
 use futures_util::future::join_all;
@@ -70,22 +71,41 @@ async fn all_stores_stay_within_one_budget_of_which_the_history_cannot_take_all(
     until(&sql, count, "7").await;
 }
 
-#[tokio::test]
-async fn at_the_servers_limit_callers_share_the_open_connections() {
+/// Returns a store whose role may have only `limit` connections.
+async fn store_with_server_limit(limit: usize) -> Database {
     let (sql, _) = migrated().await;
     let role = &sql.name;
     sql.query(&format!(
-        "CREATE ROLE {role} LOGIN CONNECTION LIMIT 2 IN ROLE pg_read_all_data"
+        "CREATE ROLE {role} LOGIN CONNECTION LIMIT {limit} IN ROLE pg_read_all_data"
     ))
     .await;
-    let database = store(
+    store(
         &named(&sql, &sql.url.replace("postgres@", &format!("{role}@"))),
         Purpose::Ingest,
-    );
+    )
+}
+
+#[tokio::test]
+async fn at_the_servers_limit_callers_share_the_open_connections() {
+    let database = store_with_server_limit(2).await;
     select(&database, "1").await.unwrap();
     for result in join_all((0..20).map(|_| select(&database, "pg_sleep(0.005)"))).await {
         result.unwrap();
     }
+}
+
+#[tokio::test]
+async fn at_the_servers_limit_a_returned_connection_goes_to_the_first_live_caller() {
+    let database = store_with_server_limit(1).await;
+    let only_connection = database.connection().await.unwrap();
+    let is_served_at_once = || database.connection().now_or_never().is_some();
+    assert!(!is_served_at_once());
+    let mut first_in_line = pin!(database.connection());
+    assert!(first_in_line.as_mut().now_or_never().is_none());
+
+    only_connection.put_back();
+    assert!(!is_served_at_once());
+    first_in_line.await.unwrap();
 }
 
 #[tokio::test]
