@@ -35,18 +35,24 @@ async fn large_and_spilled_events_pass_through_the_database_and_keep_it_from_bei
         send(&gateway, "acme", &id).await;
         expected.push(format!("acme {id}"));
     }
-    let _worker = start_worker(&site).await;
+    let worker = start_worker(&site).await;
     application
         .assert_receives(&expected.iter().map(String::as_str).collect::<Vec<_>>())
         .await;
     testing::until(&sql, spilled, "f").await;
 
-    // A backlog has its own copy, so the body outlasts the expiry of the original.
+    // A backlog has its own copy, so the body outlasts the expiry of the original. A running worker would notice the pause late.
+    worker.stop().await;
     site.run("destinations pause acme/app", 0).await;
+    let worker = start_worker(&site).await;
     gateway
         .assert_status(&setup::order("acme/orders", SECRET, "c1", "c", &large), 202)
         .await;
+    let kept = "SELECT count(*) FROM hookgate.payload_objects WHERE key LIKE 'kept/%/%'";
+    testing::until(&sql, kept, "1").await;
     testing::until(&sql, "SELECT count(*) FROM hookgate.queue_messages", "0").await;
+    // The worker sets `fetched_at` again after it has deleted the message.
+    worker.stop().await;
     sql.query(
         "UPDATE hookgate.payload_objects SET fetched_at = fetched_at - interval '11 minutes'",
     )
@@ -59,6 +65,7 @@ async fn large_and_spilled_events_pass_through_the_database_and_keep_it_from_bei
     )
     .await;
     site.run("destinations resume acme/app", 0).await;
+    let _worker = start_worker(&site).await;
     application.mock.until_calls(expected.len() + 1).await;
     assert!(application.mock.latest_request().unwrap().1.len() > large.len());
 }
