@@ -102,9 +102,13 @@ impl ControlStore {
         Ok(!self.database.query(&sql, &[])?.is_empty())
     }
 
-    /// Returns whether anything has ever been changed in the store.
+    /// Returns whether anything has ever been changed in the store that `header` was read from.
     pub(crate) fn is_used(&self, header: &StoreHeader) -> Result<bool> {
-        Ok(header.head.version > 0 || self.has_rows("{audit}")?)
+        if header.head.version > 0 {
+            return Ok(true);
+        }
+        // The audit records may be those of a store that has been restored since then.
+        Ok(self.has_rows("{audit}")? && self.header()?.id == header.id)
     }
 
     /// Returns the name and version of each tenant, including the deleted ones.

@@ -98,6 +98,13 @@ contract! {
         process.assert_lost(ControlLoss::Missing);
     }
 
+    fn the_changes_of_a_restored_store_do_not_count_for_the_empty_one_that_it_replaces(site) {
+        let empty_header = site.store().header().unwrap();
+        site.remove_store();
+        site.start().create_tenant("acme");
+        assert!(!site.store().is_used(&empty_header).unwrap());
+    }
+
     fn a_foreign_store_is_used_only_when_the_loss_is_accepted(site) {
         let process = site.start();
         process.create_tenant("acme");
