@@ -12,7 +12,7 @@ use rustix::process::Signal;
 
 use super::bench::shared;
 use super::{CALL_TIMEOUT, server, server_key, settings, short_timeout_settings, store};
-use crate::contract::{accepted_claim, request, unique_key};
+use crate::contract::{accepted_claim, long_lease_request, request, unique_key};
 
 /// Returns a store that connects through a fault-injecting proxy, with the Lua scripts already loaded on the server.
 async fn proxied_store(settings: impl Fn(String) -> RedisSettings) -> (FaultProxy, RedisStore) {
@@ -166,7 +166,7 @@ async fn a_disconnect_before_the_response_is_ambiguous_and_a_retry_with_the_same
     for fault in [Fault::CutAfter, Fault::CutBefore] {
         let was_done = fault == Fault::CutAfter;
         proxy.set_plan(for_script_calls(Plan::script([fault])));
-        let own_request = request(&unique_key("cut"));
+        let own_request = long_lease_request(&unique_key("cut"));
         let claim_result = store.claim(&own_request).await;
         assert!(
             matches!(claim_result, Err(StoreError::Ambiguous(_))),
@@ -178,7 +178,7 @@ async fn a_disconnect_before_the_response_is_ambiguous_and_a_retry_with_the_same
             .unwrap()
             .map(|claim| claim.token);
         assert_eq!(recorded_token, was_done.then_some(own_request.token));
-        let competing_claim = store.claim(&request(&own_request.key)).await;
+        let competing_claim = store.claim(&long_lease_request(&own_request.key)).await;
         assert_eq!(is_owner(&competing_claim), !was_done, "{competing_claim:?}");
         assert_eq!(is_owner(&store.claim(&own_request).await), was_done);
     }
