@@ -79,7 +79,8 @@ scenario('spilled events, limits and pauses are counted for their tenant alone',
 scenario('a test event does not clear the rejections of its source', {}, async ({ sample, signInAs, open, sees }) => {
   await sample.addTenant('acme');
   for (let number = 0; number < 2; number++) await sample.send('acme', { number }, { hash: 'sha1' });
-  for (let copy = 0; copy < 2; copy++) await sample.api('POST', 'tenants/acme/sources/orders/test', { id: 'same' });
+  // The sample's own body has the time, so it could be another event.
+  for (const status of [202, 200]) assert.equal((await sample.api('POST', 'tenants/acme/sources/orders/test', { id: 'same', body: '{}' })).status, status);
   await until('the test event is counted', async () => (await sample.api('GET', 'activity')).total.accepted === 1);
   assert.deepEqual((await problems(sample)).map(({ kind, events }) => [kind, events]), [['source-rejecting', 2]]);
   await signInAs();
