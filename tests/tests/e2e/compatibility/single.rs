@@ -172,6 +172,13 @@ async fn assert_tokens_keep_their_roles(site: &Installation, state: &RecordedSta
     }
 }
 
+/// Some metrics appear only after a periodic task has run.
+async fn until_metrics_exist(site: &Installation, names: BTreeSet<String>) {
+    for name in names.difference(&site.metrics().await) {
+        until(name, || async { site.metrics().await.contains(name) }).await;
+    }
+}
+
 async fn assert_upgrade_keeps_state(release: &str, store: Stores, archive: &str) {
     let mut site = Installation::restore(release, store, archive).await;
     let state = read_json(&site.fixtures.join("state.json"));
@@ -186,6 +193,11 @@ async fn assert_upgrade_keeps_state(release: &str, store: Stores, archive: &str)
         assert_superset(&site.query(query).await, before);
     }
     assert_tokens_keep_their_roles(&site, &state).await;
+    // The usage of a tenant has series only while its events wait.
+    let (usage_metrics, other_metrics) = state.metrics.iter().cloned().partition(|name| {
+        name.starts_with("hookgate_tenant_usage") || name.starts_with("hookgate_tenant_limit")
+    });
+    until_metrics_exist(&site, usage_metrics).await;
     site.stop().await;
 
     let requests = deliver_everything(&mut site).await;
@@ -206,10 +218,7 @@ async fn assert_upgrade_keeps_state(release: &str, store: Stores, archive: &str)
             response
         );
     }
-    // Some metrics appear only after a periodic task has run.
-    for name in state.metrics.difference(&site.metrics().await) {
-        until(name, || async { site.metrics().await.contains(name) }).await;
-    }
+    until_metrics_exist(&site, other_metrics).await;
 }
 
 #[tokio::test]
