@@ -93,6 +93,25 @@ scenario('a test event does not clear the rejections of its source', {}, async (
   await until('a genuine delivery ends the problem', async () => (await problems(sample)).length === 0);
 });
 
+scenario('a spilled delivery ends the rejections of its source when it arrives, and not when it is queued', {}, async ({ sample }) => {
+  const isRejecting = async () => (await problems(sample)).some(({ kind }) => kind === 'source-rejecting');
+  await sample.addTenant('acme');
+  await changeSource(sample, 'acme', { overload: 'spill' });
+  await sample.api('PUT', 'tenants/acme/limits', { rate: '1/h', burst: 1 });
+  await sample.send('acme', {}, { id: 'first' });
+  await sample.send('acme', {}, { hash: 'sha1' });
+  await until('the source is rejecting', isRejecting);
+  // The second copy becomes a duplicate when the spill drains.
+  for (let copy = 0; copy < 2; copy++) assert.equal((await sample.send('acme', {}, { id: 'spilled' })).status, 202);
+  await until('the spilled deliveries end the problem', async () => !(await isRejecting()));
+
+  await sample.send('acme', {}, { hash: 'sha1' });
+  await until('the source is rejecting again', isRejecting);
+  await sample.api('PUT', 'tenants/acme/limits', {});
+  await until('the duplicate is counted', async () => (await sample.api('GET', 'activity')).total.duplicate === 1);
+  assert.ok(await isRejecting());
+});
+
 scenario('sources without a route, and accounts at a source that is gone, are listed', {}, async ({ sample, signInAs, open, sees, text }) => {
   for (const name of ['acme', 'platform']) await sample.addTenant(name);
   await sample.share('platform');

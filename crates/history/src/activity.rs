@@ -182,14 +182,13 @@ impl EventRecord {
 
 impl Tally {
     /// Counts a delivery that was a duplicate.
-    pub fn count_duplicate(&mut self, source: (&str, &str), at: u64) {
-        update(&mut self.0, source.0, |tally| {
+    pub fn count_duplicate(&mut self, tenant: &str, at: u64) {
+        update(&mut self.0, tenant, |tally| {
             tally.count(at, measure::DUPLICATE);
         });
-        self.record_source_success(source, at);
     }
 
-    fn record_source_success(&mut self, (tenant, source): (&str, &str), at: u64) {
+    pub fn record_source_success(&mut self, (tenant, source): (&str, &str), at: u64) {
         update(&mut self.0, tenant, |tally| {
             update(&mut tally.sources, source, |health| {
                 health.record_success(at);

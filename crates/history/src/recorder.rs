@@ -308,8 +308,15 @@ impl Recorder {
     /// Counts a duplicate of an event, and returns whether to record it. Anyone who has captured a delivery can repeat it.
     pub fn should_sample_duplicate(&self, source: (&str, &str), id: &str) -> bool {
         self.should_sample(&self.0.duplicates, source.0, (source, id), |tally, now| {
-            tally.count_duplicate(source, now);
+            tally.count_duplicate(source.0, now);
         })
+    }
+
+    /// Notes that a source accepted a request of its provider at the time `at`, although that queued no event.
+    pub fn record_source_success(&self, source: (&str, &str), at: u64) {
+        if self.is_enabled() {
+            self.0.shared.tally().record_source_success(source, at);
+        }
     }
 
     /// Counts a rejection, and returns whether to record another one of this kind for the source.

@@ -91,7 +91,8 @@ pub(super) struct EventLabel {
     /// The `ce-id`, if the history needs it.
     pub(super) id: String,
     pub(super) recipient: Option<Recipient>,
-    pub(super) is_test: bool,
+    /// When the provider's request arrived. A test event and a recovered one have none.
+    pub(super) requested_at: Option<u64>,
 }
 
 impl EventLabel {

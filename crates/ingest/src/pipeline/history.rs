@@ -73,17 +73,20 @@ impl DeliveryLog {
         }
     }
 
+    /// Records that a source has accepted a delivery without queuing its event.
+    pub(super) fn record_success(&self, source: &Source, event: &EventLabel) {
+        if let Some(at) = event.requested_at {
+            let (tenant, source) = event.names(source);
+            (self.history).record_source_success((tenant.as_str(), source.as_str()), at);
+        }
+    }
+
     /// Records a delivery of an event that was accepted earlier.
     pub(super) fn record_duplicate(&self, source: &Source, delivery: Uuid, event: &EventLabel) {
+        self.record_success(source, event);
         let (tenant, source) = event.names(source);
         let id = &event.id;
-        // Sampling also counts the duplicate as a success of the source, which a test event is not.
-        let should_record = if event.is_test {
-            self.history.is_enabled()
-        } else {
-            (self.history).should_sample_duplicate((tenant.as_str(), source.as_str()), id)
-        };
-        if should_record {
+        if (self.history).should_sample_duplicate((tenant.as_str(), source.as_str()), id) {
             let source = format!("{tenant}/{source}");
             self.history.record_delivery(DeliveryRecord {
                 delivery,
@@ -105,6 +108,8 @@ impl DeliveryLog {
 
     /// Returns the parts of an event that are recorded after it has been moved or dropped.
     pub(super) fn label(&self, pending: &PendingEvent) -> EventLabel {
+        let is_providers =
+            !pending.flags.recovered && !EventRecord::is_test(&pending.search_fields);
         EventLabel {
             id: if self.history.is_enabled() {
                 pending.key.public_id().to_owned()
@@ -112,7 +117,7 @@ impl DeliveryLog {
                 String::new()
             },
             recipient: pending.recipient.clone(),
-            is_test: EventRecord::is_test(&pending.search_fields),
+            requested_at: is_providers.then_some(pending.delivery.received_at),
         }
     }
 }

@@ -158,6 +158,7 @@ impl<B: Backend> Gateway<B> {
             .await
         else {
             self.telemetry.payloads.spilled.inc();
+            self.log.record_success(source, &self.log.label(&pending));
             if let Some(line) = source.metrics.record_rejection("spilled") {
                 tracing::info!(target: target::PIPELINE, left_out = line.suppressed, "spilled");
             }
