@@ -63,8 +63,30 @@ fn unreadable(text: &str) -> ListedProblem {
     ListedProblem::new(ProblemKind::Unreadable, text)
 }
 
-/// Sorts the problems, and keeps `limit` of each kind.
-fn into_list(mut problems: Vec<ListedProblem>, limit: usize, has_more_parked: bool) -> ProblemList {
+/// Returns the selected kinds of which the history has more failures than have been read.
+fn unread_kinds(survey: &Survey) -> Vec<ProblemKind> {
+    let Some(failures) = &survey.request.failures else {
+        return Vec::new();
+    };
+    let mut kinds = Vec::new();
+    if failures.has_more_sources && survey.includes(ProblemSubject::Sources) {
+        kinds.push(ProblemKind::SourceRejecting);
+    }
+    if failures.has_more_destinations && survey.includes(ProblemSubject::Destinations) {
+        kinds.extend([
+            ProblemKind::DestinationFailing,
+            ProblemKind::DestinationRateLimited,
+        ]);
+    }
+    kinds
+}
+
+/// Sorts the problems, and keeps `limit` of each kind. There may be more problems of the kinds in `incomplete`.
+fn into_list(
+    mut problems: Vec<ListedProblem>,
+    limit: usize,
+    incomplete: &[ProblemKind],
+) -> ProblemList {
     problems.sort_by_cached_key(|problem| {
         let name = problem.object_name();
         (problem.kind, Reverse(problem.events), problem.since, name)
@@ -73,7 +95,7 @@ fn into_list(mut problems: Vec<ListedProblem>, limit: usize, has_more_parked: bo
         kind,
         problems: problems.len() as u64,
         events: problems.iter().filter_map(|problem| problem.events).sum(),
-        is_exact: !(has_more_parked && kind == ProblemKind::Parked),
+        is_exact: !incomplete.contains(&kind),
     };
     let mut list = ProblemList::default();
     for of_kind in problems.chunk_by(|one, other| one.kind == other.kind) {
@@ -82,7 +104,12 @@ fn into_list(mut problems: Vec<ListedProblem>, limit: usize, has_more_parked: bo
         list.omitted
             .extend(rest.first().map(|first| omitted(first.kind, rest)));
     }
-    if has_more_parked && list.omitted.iter().all(|rest| rest.is_exact) {
+    if incomplete.contains(&ProblemKind::Parked)
+        && list
+            .omitted
+            .iter()
+            .all(|rest| rest.kind != ProblemKind::Parked)
+    {
         list.omitted.push(omitted(ProblemKind::Parked, &[]));
     }
     list
@@ -92,7 +119,7 @@ fn into_list(mut problems: Vec<ListedProblem>, limit: usize, has_more_parked: bo
 fn known_problems(survey: &Survey, readiness: &Readiness) -> Vec<ListedProblem> {
     let mut problems = Vec::new();
     match &survey.request.failures {
-        Some(failures) if failures.has_more => problems.push(unreadable(TOO_MANY_FAILURES)),
+        Some(_) if !unread_kinds(survey).is_empty() => problems.push(unreadable(TOO_MANY_FAILURES)),
         None if survey.gateway.log.history.location().1.is_some() => {
             problems.push(unreadable(HISTORY_UNREADABLE));
         }
@@ -165,7 +192,7 @@ impl ProblemFinder {
     pub async fn find(&self, request: ProblemRequest) -> ProblemList {
         let limit = request.limit;
         let Some((gateway, worker)) = self.gateway.upgrade().zip(self.worker.upgrade()) else {
-            return into_list(vec![unreadable(INTERRUPTED)], limit, false);
+            return into_list(vec![unreadable(INTERRUPTED)], limit, &[]);
         };
         let survey = Arc::new(Survey::new(request, gateway, worker, &self.tenants));
         let task_survey = Arc::clone(&survey);
@@ -174,7 +201,9 @@ impl ProblemFinder {
         let parking = self.parking();
         let (mut problems, has_more_parked) = delivery_problems(&survey, parking.as_ref()).await;
         problems.extend((known.await).unwrap_or_else(|_| vec![unreadable(INTERRUPTED)]));
-        into_list(problems, limit, has_more_parked)
+        let mut incomplete = unread_kinds(&survey);
+        incomplete.extend(has_more_parked.then_some(ProblemKind::Parked));
+        into_list(problems, limit, &incomplete)
     }
 
     async fn read_backlogs(&self) -> Option<BTreeMap<String, BacklogStatus>> {
@@ -235,7 +264,7 @@ mod tests {
         };
         let mut problems = [2, 9, 3].map(|n| problem(ProblemKind::Spill, n)).to_vec();
         problems.push(problem(ProblemKind::Backlog, 1));
-        let list = into_list(problems, 1, true);
+        let list = into_list(problems.clone(), 1, &[ProblemKind::Parked]);
         let events: Vec<_> = list.items.iter().filter_map(|it| it.events).collect();
         assert_eq!(events, [1, 9]);
         let omitted = list.omitted.iter();
@@ -249,5 +278,8 @@ mod tests {
                 (ProblemKind::Parked, 0, 0, false)
             ]
         );
+        let list = into_list(problems, 1, &[ProblemKind::Spill, ProblemKind::Parked]);
+        let exact: Vec<_> = list.omitted.iter().map(|it| it.is_exact).collect();
+        assert_eq!(exact, [false, false]);
     }
 }

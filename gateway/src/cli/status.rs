@@ -152,6 +152,7 @@ fn print_sources(mut sources: Vec<SourceStatus>, out: &mut dyn Write) -> io::Res
     print_table(
         ["SOURCE", "ACCEPTED", "DUPLICATE", "REJECTED", "FAILED", ""],
         sources.iter().map(row),
+        false,
         out,
     )
 }
@@ -215,6 +216,7 @@ fn print_worker(
     print_table(
         ["DESTINATION", "STATE", "DELIVERED", "BACKLOG", "OLDEST", ""],
         destinations.iter().map(row),
+        false,
         out,
     )?;
     print_parked((parked.keys, parked.events), parked.oldest_seconds, "", out)
@@ -244,6 +246,7 @@ fn print_parked(
 fn print_table<const N: usize>(
     titles: [&str; N],
     rows: impl ExactSizeIterator<Item = [String; N]>,
+    has_more: bool,
     out: &mut dyn Write,
 ) -> io::Result<()> {
     let count = rows.len();
@@ -257,6 +260,7 @@ fn print_table<const N: usize>(
     }
     match count.saturating_sub(MAX_ROWS) {
         0 => Ok(()),
+        extra if has_more => writeln!(out, "and at least {extra} more"),
         extra => writeln!(out, "and {extra} more; `--json` lists all"),
     }
 }

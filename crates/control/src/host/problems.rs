@@ -56,8 +56,10 @@ pub struct CurrentFailures {
     pub sources: Vec<EndpointHealth>,
     /// The destinations whose latest attempt failed, and for which events still wait.
     pub destinations: Vec<EndpointHealth>,
-    /// Whether there are more than have been read.
-    pub has_more: bool,
+    /// Whether more sources have failed than have been read.
+    pub has_more_sources: bool,
+    /// Whether more destinations have failed than have been read.
+    pub has_more_destinations: bool,
 }
 
 /// Selects the problems of sources, or those of destinations without their parked keys.
@@ -174,7 +176,8 @@ pub struct OmittedProblems {
 /// The current problems. There are none only if both `items` and `omitted` are empty.
 #[derive(Debug, Default, Serialize, Deserialize, ToSchema)]
 pub struct ProblemList {
-    /// The problems by kind. Within a kind, those with the most events are first.
+    /// The problems by kind. Within a kind, those with the most events are first. Parked keys are chosen from the first
+    /// `limit` by name, or the first 100 if `limit` is lower.
     pub items: Vec<ListedProblem>,
     /// The problems that are not in `items`.
     pub omitted: Vec<OmittedProblems>,

@@ -3,7 +3,7 @@
 //! The history knows only whether the latest attempt failed. That no longer matters once nothing is left to deliver, such as
 //! after the failed event was skipped.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use hookgate_history::{
     Endpoint, EndpointHealth, Filter, HistoryError, HistoryStore, MAX_PAGE, Order, State,
@@ -73,7 +73,19 @@ impl CurrentFailures {
         let mut sources = read(Endpoint::Source, 0)?;
         // A destination that has events is attempted far more often than this.
         let mut candidates = read(Endpoint::Destination, now.saturating_sub(RECENT_FAILURE_MS))?;
-        let has_more = tenant.is_none() && sources.len().max(candidates.len()) == MAX_FAILURES;
+        let [has_more_sources, has_more_destinations] =
+            [&sources, &candidates].map(|found| tenant.is_none() && found.len() == MAX_FAILURES);
+        if let Some(backlogs) = backlogs.filter(|_| has_more_destinations) {
+            // Destinations that only have parked keys may have taken all places.
+            let names = backlogs.keys().take(MAX_FAILURES);
+            let owners: BTreeSet<_> = names
+                .filter_map(|name| Some(name.split_once('/')?.0))
+                .collect();
+            candidates.retain(|found| !owners.contains(&*found.tenant));
+            for owner in owners.into_iter().filter(|owner| !owner.is_empty()) {
+                candidates.extend(store.health(Some(owner), Endpoint::Destination)?);
+            }
+        }
         sources.retain(|source| source.health.is_failing());
         candidates.extend(store.health(None, Endpoint::Destination)?);
         // Outside a backlog, an event is retried only in the queue. A parked key is a problem of its own.
@@ -89,7 +101,8 @@ impl CurrentFailures {
         Ok(Self {
             sources,
             destinations,
-            has_more,
+            has_more_sources,
+            has_more_destinations,
         })
     }
 }

@@ -5,8 +5,8 @@ use std::io::{self, Write};
 use std::time::{Duration, Instant};
 
 use hookgate_control::{
-    Activity, ActivityCounts, Backlog, Health, LatestResults, ParkedPage, ProblemList, QueueStatus,
-    Tenant, Timestamp,
+    Activity, ActivityCounts, Backlog, BacklogList, Health, LatestResults, ParkedPage, ProblemList,
+    QueueStatus, Tenant, Timestamp,
 };
 use hookgate_message::escape;
 use http::StatusCode;
@@ -25,6 +25,9 @@ const DESTINATION_TITLES: [&str; 4] = ["DESTINATION", "STATE", "BACKLOG", "LAST 
 const PARTIAL_LIST_NOTE: &str = "\nOf the tenants' sources and destinations, only those that fail, are paused or have a backlog are listed. \
     `hookgate status --tenant NAME` lists all of one tenant.";
 
+const CUT_LIST_NOTE: &str = "\nMore sources or destinations fail, are paused or have a backlog than are listed. \
+    `hookgate status --tenant NAME` lists all of one tenant.";
+
 #[derive(Deserialize)]
 struct List<T> {
     items: Vec<T>,
@@ -38,6 +41,8 @@ pub(super) struct FleetStatus {
     problems: ProblemList,
     /// Whether the healthy sources and destinations of tenants are listed too.
     is_complete: bool,
+    /// Whether more sources or destinations fail, are paused or have a backlog than are listed.
+    has_more: bool,
     last_hour: Option<ActivityCounts>,
     sources: Vec<SourceState>,
     queue: Option<QueueStatus>,
@@ -221,6 +226,7 @@ impl FleetStatus {
                 )?;
                 has_health = health.is_some();
                 if let Some(health) = health {
+                    self.has_more |= health.has_more;
                     let states = health.sources.into_iter().map(SourceState::new);
                     sources.extend(states.map(|source| (source.name.clone(), source)));
                     for results in health
@@ -234,10 +240,11 @@ impl FleetStatus {
                 }
             }
             if has_backlogs {
-                let list: Option<List<Backlog>> = self.ignore_unavailable(
+                let list: Option<BacklogList> = self.ignore_unavailable(
                     api.read(&api.tenant_scoped_path(tenant.as_deref(), "backlogs")?),
                 )?;
                 has_backlogs = list.is_some();
+                self.has_more |= list.as_ref().is_some_and(|list| list.omitted.is_some());
                 let backlogs = list.into_iter().flat_map(|list| list.items);
                 for backlog in backlogs.filter(|it| is_listed(&it.tenant)) {
                     let entry = destinations.entry(backlog.name.clone()).or_default();
@@ -259,7 +266,9 @@ impl FleetStatus {
     }
 
     fn print_partial_list_note(&self, out: &mut dyn Write) -> io::Result<()> {
-        if self.is_complete {
+        if self.has_more {
+            writeln!(out, "{CUT_LIST_NOTE}")
+        } else if self.is_complete {
             Ok(())
         } else {
             writeln!(out, "{PARTIAL_LIST_NOTE}")
@@ -267,7 +276,7 @@ impl FleetStatus {
     }
 
     pub fn destinations_as_json(&self) -> serde_json::Value {
-        serde_json::json!({ "items": self.destinations, "troubles": self.troubles, "is_complete": self.is_complete })
+        serde_json::json!({ "items": self.destinations, "troubles": self.troubles, "is_complete": self.is_complete, "has_more": self.has_more })
     }
 
     pub fn print_all_destinations(&self, out: &mut dyn Write) -> io::Result<()> {
@@ -310,6 +319,7 @@ impl FleetStatus {
         print_table(
             ["SOURCE", "STATE", "LAST ACCEPTED", ""],
             self.sources.iter().map(row),
+            self.has_more,
             out,
         )?;
         if let Some(queue) = &self.queue {
@@ -332,6 +342,7 @@ impl FleetStatus {
         print_table(
             DESTINATION_TITLES,
             self.destinations.iter().map(DestinationState::row),
+            self.has_more,
             out,
         )?;
         match &self.parked {

@@ -60,7 +60,12 @@ pub(super) fn print(
         0 => writeln!(out, "problem: more keys may be parked"),
         more => {
             let qualifier = if is_exact { "" } else { "at least " };
-            writeln!(out, "and {qualifier}{more} more; `--json` has the list")
+            let part = if list.omitted.is_empty() {
+                "the list"
+            } else {
+                "the first of each kind"
+            };
+            writeln!(out, "and {qualifier}{more} more; `--json` has {part}")
         }
     }
 }
