@@ -80,7 +80,7 @@ scenario('a previous secret is removed, as is OAuth2 with parameters', {}, async
   await page.getByText('Remove…').click();
   await submit(visit, 'Remove the previous value');
   assert.deepEqual((await settings('sources/orders')).secrets.secret, [current]);
-  assert.equal((await sample.send('acme', {})).status, 401);
+  await until('the previous secret is rejected', async () => (await sample.send('acme', {})).status === 401);
 
   const before = await settings('destinations/app');
   const oauth2 = { token_url: `${sample.applicationUrl}/token`, client_id: 'id', client_secret: SECRET, scopes: [], parameters: { audience: 'api' }, credentials: 'body' };

@@ -123,7 +123,7 @@ fn headers_section(settings: &Value) -> Section {
 
 fn wrap_cloudevents_input() -> Input {
     input("wrap_cloudevents", "Send CloudEvents as plain JSON")
-        .help("For a provider that itself sends CloudEvents, so that your SDK reads Hookgate's ce- headers instead of the body.")
+        .help("For a provider that itself sends CloudEvents, so that your SDK reads the gateway's ce- headers instead of the body.")
 }
 
 fn delivery_section(target: Target, is_admin: bool) -> Section {

@@ -305,7 +305,7 @@ pub(crate) async fn show(visit: Arc<Visit>) -> Result<Reply> {
         @if destination.is_paused {
             (notice("warn", "this destination is paused", Some("its events wait in the backlog until it is resumed")))
         } @else if latest.circuit_open {
-            (notice("warn", "the circuit is open", Some("Hookgate sends probes, and delivers the backlog in order as soon as one succeeds")))
+            (notice("warn", "the circuit is open", Some("the gateway sends probes, and delivers the backlog in order as soon as one succeeds")))
         } @else if destination.state() == "rate-limited" {
             (notice("warn", "this destination is limiting requests", Some("events wait as long as its Retry-After header asks, up to 10 minutes at a time. To avoid that, lower the destination's rate")))
         } @else if let Some(problem) = &destination.problem {

@@ -194,7 +194,7 @@ pub(crate) async fn show(visit: Arc<Visit>) -> Result<Reply> {
             dl.card.facts {
                 div { dt { "State" } dd { (badge(&job.state)) } }
                 div { dt { "Progress" } dd { (render_progress(&job)) } }
-                @for (outcome, events) in job.counts.iter().filter(|(_, events)| **events > 0) { div { dt.capital { (outcome) } dd { (number(*events)) } } }
+                @for (outcome, events) in job.counts.iter().filter(|(_, events)| **events > 0) { div { dt.capital { @if outcome == "pending" { "omitted" } @else { (outcome) } } dd { (number(*events)) } } }
             }
             (render_failures(&visit, &job))
             @if job.failures.as_ref().is_some_and(|failures| failures.len() == MAX_FAILURES) { p.muted { "Only the first " (MAX_FAILURES) " stopped keys are listed." } }

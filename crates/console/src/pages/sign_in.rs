@@ -25,6 +25,11 @@ fn next_page(fields: &Result<Fields>) -> &str {
         .unwrap_or("/console")
 }
 
+/// The parameter with which the sign-in page says why it is shown.
+const ENDED_FIELD: &str = "ended";
+
+const SESSION_ENDED: &str = "your session has ended";
+
 /// `kept_form` is submitted to `next` after signing in.
 fn sign_in_form(api: &Api, next: &str, kept_form: Option<&str>, result: &Result<()>) -> Response {
     let brand = api.brand();
@@ -43,7 +48,7 @@ fn sign_in_form(api: &Api, next: &str, kept_form: Option<&str>, result: &Result<
                 button.button { "Submit the form again" }
             }
         }
-        @if brand.name.is_none() { p.muted { "Use a token of the management API. " code { "hookgate init" } " writes the first one to " code { "admin.key" } "." } }
+        @if brand.name.is_none() && !next.starts_with("/console/tenants/") { p.muted { "Use a token of the management API. " code { "hookgate init" } " writes the first one to " code { "admin.key" } "." } }
         p.muted { "If a link from another site has brought you here before, open the portal there again." }
     };
     layout::sessionless_page(&Page::new("Sign in", body).with_status_of(result), &brand)
@@ -51,12 +56,16 @@ fn sign_in_form(api: &Api, next: &str, kept_form: Option<&str>, result: &Result<
 
 pub(crate) async fn show(State(api): State<Arc<Api>>, request: Request) -> Response {
     let (parts, body) = request.into_parts();
-    sign_in_form(
-        &api,
-        next_page(&Fields::read(&parts, body).await),
-        None,
-        &Ok(()),
-    )
+    let fields = Fields::read(&parts, body).await;
+    let has_ended = fields
+        .as_ref()
+        .is_ok_and(|it| it.get(ENDED_FIELD).is_some());
+    let result = if has_ended {
+        Err(Problem::new(StatusCode::OK, SESSION_ENDED))
+    } else {
+        Ok(())
+    };
+    sign_in_form(&api, next_page(&fields), None, &result)
 }
 
 /// Responds to a request for `target` that has no session. The sign-in page keeps a submitted form, unless that has a file.
@@ -72,7 +81,7 @@ pub(crate) async fn require(api: &Api, target: &str, request: &Parts, body: Body
     let removal = session::session_cookie_value(&request.headers)
         .map(|_| [(header::SET_COOKIE, session::expired_cookie())]);
     let response = if let Some(form) = form {
-        let problem = Problem::new(StatusCode::FORBIDDEN, "your session has ended")
+        let problem = Problem::new(StatusCode::FORBIDDEN, SESSION_ENDED)
             .with_hint("sign in to submit the form as you have filled it in");
         sign_in_form(
             api,
@@ -81,8 +90,9 @@ pub(crate) async fn require(api: &Api, target: &str, request: &Parts, body: Body
             &Err(problem),
         )
     } else {
-        let next = Vec::from_iter(request.method.is_safe().then_some(("next", target)));
-        Redirect::to(&with_query("/console/sign-in", &next)).into_response()
+        let mut query = Vec::from_iter(request.method.is_safe().then_some(("next", target)));
+        query.extend(removal.is_some().then_some((ENDED_FIELD, "true")));
+        Redirect::to(&with_query("/console/sign-in", &query)).into_response()
     };
     (removal, response).into_response()
 }

@@ -282,12 +282,12 @@ fn recovery_section(provider: &str, is_admin: bool) -> Section {
     };
     let mut inputs = match provider {
         "github" => vec![
-            credential_input("Token, or the app's private key", true).help("With it, Hookgate asks GitHub to redeliver the events that never arrived."),
+            credential_input("Token, or the app's private key", true).help("With it, the gateway asks GitHub to redeliver the events that never arrived."),
             input("recover.webhook", "Webhook").example("repos/OWNER/REPOSITORY/hooks/ID").help("Or orgs/ORGANIZATION/hooks/ID. An app needs its client id instead."),
             input("recover.app_id", "App's client id"),
         ],
         "stripe" => vec![
-            credential_input("API key", false).help("With it, Hookgate fetches the events that never arrived. It must be able to read events and webhook endpoints."),
+            credential_input("API key", false).help("With it, the gateway fetches the events that never arrived. It must be able to read events and webhook endpoints."),
             input("recover.webhook", "Endpoint's id").example("we_123"),
         ],
         _ => return Section::open([]),

@@ -178,7 +178,7 @@ pub(crate) fn sessionless_problem_page(problem: &Problem, brand: &Brand) -> Resp
 /// Like [`sessionless_problem_page`], for a browser that has a session which the problem keeps it from using.
 pub(crate) fn unusable_session_page(problem: &Problem, brand: &Brand) -> Response {
     let page = Page::from_problem(problem);
-    let body = html! { (page.body) form method="post" action="/console/sign-out" { button.button { "Sign out" } } };
+    let body = html! { (problem) form method="post" action="/console/sign-out" { button.button { "Sign out" } } };
     sessionless_page(&Page { body, ..page }, brand)
 }
 

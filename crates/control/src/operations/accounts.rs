@@ -441,7 +441,15 @@ impl Control {
                 .any(|document| document.accounts.contains_key(&source))
                 || self.with_store(|store| store.has_accounts_of(&source))?
             {
-                warnings.push(unshared_source_warning(&source).into());
+                let warning = if after.sources.contains_key(name) {
+                    unshared_source_warning(&source)
+                } else {
+                    let text = format!(
+                        "accounts stay bound to `{source}`, and receive no events without that source"
+                    );
+                    Problem::error(KeyPath::default(), text)
+                };
+                warnings.push(warning.into());
             }
         }
         Ok(warnings)

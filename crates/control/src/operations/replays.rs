@@ -196,7 +196,7 @@ impl ReplayPreview {
         };
         Some(Finding {
         field: String::new(),
-        message: format!("the replay leaves out {events} still waiting or parked, unless the parking store has lost them"),
+        message: format!("the replay leaves out {events} still waiting or parked"),
         hint: Some("waiting events arrive by themselves, and a retry of a parked key sends its events in order".into()),
     })
     }

@@ -141,7 +141,15 @@ pub(crate) fn render_notices(
 fn render_item(visit: &Visit, problem: &ListedProblem, name: &str) -> Markup {
     let (url, action) = remedy(problem);
     let ordering_key = parked::hidden_ordering_key(name, problem.subject.as_deref());
-    let name = ordering_key.map_or_else(|| name.to_owned(), |text| format!("{text} ({name})"));
+    // The name of such a key is a digest, which does not start with its tenant.
+    let tenant = problem.tenant.as_ref().filter(|_| visit.tenant.is_none());
+    let prefix = tenant
+        .map(|tenant| format!("{tenant}: "))
+        .unwrap_or_default();
+    let name = ordering_key.map_or_else(
+        || name.to_owned(),
+        |text| format!("{prefix}{text} ({name})"),
+    );
     html! {
         li { (badge(state(problem.kind))) div { a href=(url) { bdi { (name) } span.action { (action) } } p { (describe(visit, problem)) } } }
     }

@@ -205,6 +205,9 @@ async fn bindings_of_a_source_that_is_no_longer_shared_cause_warnings() {
     let delete_response = client
         .expect("DELETE tenants/platform", json!({}), 202)
         .await;
-    assert_contains(&delete_response.to_string(), WARNING);
+    assert_contains(
+        &delete_response.to_string(),
+        "accounts stay bound to `platform/github`",
+    );
     site.expect("check", 0, WARNING).await;
 }
