@@ -39,7 +39,7 @@ scenario('no page has a serious accessibility violation, in either theme or on a
   await sample.api('PUT', 'tenants/acme/destinations/signed', { url: 'https://example.com/', secrets: [`whsec_${btoa('a key of thirty-two bytes length')}`], secret_headers: { 'x-key': 'k' } });
   const forms = ['/new-source?search=s', '/new-source?provider=stripe', '/sources/orders/edit', '/sources/orders/rotate?secret=secret', '/destinations/signed/edit', '/routes/all/edit', '/new-destination?kind=kafka', '/new-route?kind=notifications'];
   for (const path of ['/new-tenant', '/tenants/new', '/plugins', '/plugins/shop', ...forms.map((path) => `/tenants/acme${path}`)]) await check(path);
-  const ofTenant = ['/sources', '/sources/orders', '/routes', '/settings', '/destinations/app', '/parked/key?key=acme.orders.cus_refund', '/replays', '/replays/new', `/replays/${replay.id}`];
+  const ofTenant = ['/sources', '/sources/orders', '/routes', '/settings', '/destinations/app', '/parked/key?key=acme.orders.cus_refund', '/parked/retry', '/replays', '/replays/new', `/replays/${replay.id}`];
   for (const path of ['', '/tenants', '/events?since=2020-01-01T00:00', '/rejections', '/destinations', '/parked', `/deliveries/${delivery}`, `/tenants/${tenant}/deliveries/${delivery}/preview`]) await check(path);
   await sample.api('POST', 'tokens', { name: 'support', role: 'viewer' });
   for (const path of ['/tokens', '/new-token', '/audit', '/tenants/acme/limits', '/tenants/acme/portal-links']) await check(path);

@@ -263,3 +263,37 @@ scenario('the audit log says what was done, for a period and as a file', { statu
   const lines = readFileSync(await download.path(), 'utf8').trimEnd().split('\n');
   assert.deepEqual(lines.map((line) => JSON.parse(line)), (await sample.api('GET', 'audit?tenant=acme')).items);
 });
+
+scenario('a retry asks first if the routes would drop or move events', {}, async ({ sample, page, signInAs, open, sees, press }) => {
+  await sample.addTenant('acme');
+  await sample.api('PUT', 'tenants/acme/destinations/crm', { url: `${sample.applicationUrl}/crm`, allow_private: true });
+  sample.respond = () => [422, 'no'];
+  await sendAll(sample, ['a1', 'a2']);
+  for (const customer of ['d', 'e']) await sample.send('acme', { customer }, { id: customer });
+  await until('3 keys have 4 events', async () => (await sample.api('GET', 'parked')).items.map(({ count }) => count).join() === '2,1,1');
+  sample.respond = () => [200, 'ok'];
+  await sample.api('PUT', 'tenants/acme/routes/all', { to: [] });
+  await signInAs();
+  await open(KEY_PAGE);
+  await press('Retry');
+  await sees('The current routes will drop 2 events');
+  await sample.api('PUT', 'tenants/acme/routes/all', { to: ['crm'] });
+  await press('Retry 1 key');
+  await sees(OUTDATED);
+  await sees('Moved to acme/crm');
+  assert.equal((await parked(sample)).retrying, false);
+  await press('Retry 1 key');
+  await sees('The key is being retried, and the routes move 2 events');
+
+  await open('/tenants/acme/parked');
+  for (const key of ['d', 'e']) await page.getByLabel(`Select acme.orders.${key}`).check();
+  await press('Retry the selected keys');
+  await sees('2 keys stayed parked');
+  await until('the first key has moved', async () => sample.accepted.length === 2 && !(await parked(sample)));
+  await open('/parked');
+  await ask(page, 'Retry all');
+  await press('Retry all keys');
+  await sees('The current routes will move 2 events');
+  await press('Retry 2 keys');
+  await until('all events have moved', async () => sample.accepted.filter((request) => request.startsWith('/crm')).length === 4);
+});

@@ -11,6 +11,7 @@ pub(crate) mod limits;
 pub(crate) mod overview;
 pub(crate) mod parked;
 pub(crate) mod parked_list;
+pub(crate) mod parked_retry;
 mod plan;
 pub(crate) mod plugins;
 pub(crate) mod portal_links;

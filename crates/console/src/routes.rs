@@ -19,9 +19,9 @@ use crate::pages::editor::{self, ObjectForm};
 use crate::pages::routing::RouteForm;
 use crate::pages::source_form::{self, SourceForm};
 use crate::pages::{
-    accounts, audit, destinations, event, events, limits, overview, parked, parked_list, plugins,
-    portal_links, preview, recovery, rejections, replays, routing, sign_in, source, sources,
-    tenant, tenants, tokens,
+    accounts, audit, destinations, event, events, limits, overview, parked, parked_list,
+    parked_retry, plugins, portal_links, preview, recovery, rejections, replays, routing, sign_in,
+    source, sources, tenant, tenants, tokens,
 };
 use crate::session;
 use crate::view::layout::{self, Frame, Reply};
@@ -63,8 +63,9 @@ fn shared_pages() -> Routes {
         )
         .route(
             "/parked",
-            get_route(parked_list::list).merge(post_route(parked_list::retry)),
+            get_route(parked_list::list).merge(post_route(parked_retry::submit)),
         )
+        .route("/parked/retry", get_route(parked_retry::ask))
         .route(
             "/replays",
             get_route(replays::list).merge(post_route(replays::create)),

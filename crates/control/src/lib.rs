@@ -52,8 +52,8 @@ pub use hookgate_schema::api::Timestamp;
 pub use hookgate_sql::Location;
 pub use host::delivery::{
     BacklogStatus, DeliveryError, DeliveryHost, DestinationStatus, ParkedAction, ParkedEvent,
-    ParkedKey, ParkedPage, ParkedRequest, ParkingRemains, QueueStatus, RouteCoverage, SkippedItem,
-    TestResult, Wait, WaitReason, WaitingEvent,
+    ParkedKey, ParkedPage, ParkedRequest, ParkingRemains, QueueStatus, ReroutedEvents, Rerouting,
+    RouteCoverage, SkippedItem, TenantLookup, TestResult, Wait, WaitReason, WaitingEvent,
 };
 pub use host::ingest::{
     EventClaim, IngestHost, SilentSource, TestDelivery, TestEvent, TestEventError,

@@ -236,6 +236,8 @@ pub struct Routing<D> {
     pub(crate) version: u64,
     /// The names of the destinations that those reloads have removed.
     pub removed: Arc<HashSet<String>>,
+    /// The names of the destinations, if this is an [outline](Self::outline).
+    outlined: Option<Arc<HashSet<String>>>,
 }
 
 impl<D: Deliver> Routing<D> {
@@ -258,7 +260,30 @@ impl<D: Deliver> Routing<D> {
             backoff,
             version: 0,
             removed: Arc::default(),
+            outlined: None,
         }
+    }
+
+    /// Returns a routing that knows only the names of its destinations, for a dry run in a process without a worker. It assumes
+    /// that a worker has seen the removal of any other destination.
+    pub fn outline(routes: RouteIndex, destinations: HashSet<String>) -> Self {
+        Self {
+            outlined: Some(Arc::new(destinations)),
+            ..Self::new(
+                Destinations::default(),
+                BTreeMap::new(),
+                routes,
+                Backoff::default(),
+            )
+        }
+    }
+
+    pub(crate) fn has_destination(&self, name: &str) -> bool {
+        self.get(name).is_some()
+            || self
+                .outlined
+                .as_ref()
+                .is_some_and(|names| names.contains(name))
     }
 
     /// Finds a destination of the configuration file or of a tenant.
@@ -273,6 +298,7 @@ impl<D: Deliver> Routing<D> {
     pub(crate) fn is_known_destination(&self, name: &str) -> bool {
         self.get(name).is_some()
             || self.removed.contains(name)
+            || self.outlined.is_some()
             || self.owning_tenant(name).is_some()
     }
 
@@ -333,6 +359,7 @@ impl<D: Deliver> Routing<D> {
             has_guard: self.has_guard,
             version: self.version + 1,
             removed: Arc::clone(&self.removed),
+            outlined: self.outlined.clone(),
         }
     }
 

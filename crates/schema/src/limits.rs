@@ -27,7 +27,7 @@ settings! {
         pub history_retention: Option<Time>,
         api(Admin, String, "How long the history keeps the tenant's events, such as `7days`. `history.retention` also applies."),
         /// Maximum rate of new events, as a number per second or as a string such as `"600/m"` or `"1000/h"`. Further events
-        /// get 429. Each gateway counts separately, unless `scope` is `"fleet"`. Default 0 (no limit).
+        /// are spilled or get 429. Each gateway counts separately, unless `scope` is `"fleet"`. Default 0 (no limit).
         pub rate: Option<EventRate>,
         api(Admin, NumberOrText, "The maximum rate of new events, as a number per second or as a string such as `600/m`. It applies to each gateway, unless `limits.scope` is `fleet`."),
         /// The number of new events that are accepted at once after an idle period. Default: the number in `rate`, rounded
@@ -37,10 +37,10 @@ settings! {
         /// Maximum size of a request body. Larger requests get 413. Default: the source's `max_body`, which also applies.
         pub max_body: Option<Size>,
         api(Admin, String, "The maximum size of a request body, such as `256KiB`."),
-        /// The number of events that are parked or in [the backlog](../guides/failures.md#the-backlog) from which new events get
-        /// 429. Default 1000000. 0 means no limit.
+        /// The number of events that are parked or in [the backlog](../guides/failures.md#the-backlog) from which new events are
+        /// spilled or get 429. Default 1000000. 0 means no limit.
         pub max_backlog: Option<u64>,
-        api(Admin, u32, "The number of waiting and parked events from which new events get 429."),
+        api(Admin, u32, "The number of waiting and parked events from which new events are spilled or get 429."),
         /// The total size of the tenant's backlog, parked events, large bodies and spill from which new events get 429. Default
         /// `"0B"` (no limit).
         pub max_stored: Option<Size>,

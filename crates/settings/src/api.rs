@@ -243,7 +243,7 @@ impl ApiSettings {
     }
 
     /// Returns `[limits]` as the API shows it.
-    pub fn written_limits(&self) -> hookgate_schema::Limits {
+    pub(super) fn written_limits(&self) -> hookgate_schema::Limits {
         let mut limits = self.file_tenants.limits.clone();
         limits.remove("scope");
         let section = toml::Table::from_iter([("limits".to_owned(), limits.into())]);

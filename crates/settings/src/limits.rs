@@ -69,6 +69,14 @@ pub(super) fn effective_limits(overrides: &LimitsTable, defaults: &LimitsTable) 
 }
 
 impl ApiSettings {
+    /// Returns the limits of a tenant that has none of its own, as the API shows them.
+    pub fn shown_limits(&self) -> hookgate_schema::Limits {
+        let mut limits = self.written_limits();
+        limits.max_backlog = limits.max_backlog.or(DEFAULT_MAX_BACKLOG.try_into().ok());
+        (limits.max_spill).get_or_insert_with(|| format!("{}GiB", DEFAULT_MAX_SPILL >> 30));
+        limits
+    }
+
     /// Returns the limits of a tenant that has set `overrides`.
     pub fn tenant_limits(&self, overrides: &LimitsTable) -> TenantLimits {
         effective_limits(overrides, &self.default_limits)

@@ -11,6 +11,7 @@ use hookgate_delivery::breaker::{Breaker, state_name};
 use hookgate_delivery::clock::wall_ms;
 use hookgate_delivery::destination::{Deliver, Destinations};
 use hookgate_delivery::parking::backlog::settings::BacklogSettings;
+use hookgate_delivery::parking::command::rerouting::TenantRules;
 use hookgate_delivery::parking::command::{Command, RelatedStores, SkipUnit, scope_of};
 use hookgate_delivery::parking::kept::KeptBodies;
 use hookgate_delivery::parking::{Parking, ParkingError};
@@ -65,6 +66,7 @@ impl<D: Deliver, P: Parking> Admin<D, P> {
                     parking: Some(&*work.parking),
                     backlog: None,
                     kept: None,
+                    rules: None,
                     source: EVENT_SOURCE_NAME,
                 };
                 routes.respond(&AdminAccess::default(), request).await
@@ -147,6 +149,7 @@ pub(crate) struct AdminRoutes<'a, P> {
     pub parking: Option<&'a P>,
     pub backlog: Option<&'a BacklogRuntime>,
     pub kept: Option<Arc<KeptBodies>>,
+    pub rules: Option<TenantRules>,
     /// The name of the event source in readiness messages, such as "the queue".
     pub source: &'static str,
 }
@@ -169,6 +172,7 @@ impl<'a, P: Parking> AdminRoutes<'a, P> {
             parking: Some(&work.parking),
             backlog: work.backlog.as_deref(),
             kept: work.kept_bodies(),
+            rules: Some(work.routing.retry_rules()),
             source: EVENT_SOURCE_NAME,
         }
     }
@@ -229,6 +233,7 @@ impl<'a, P: Parking> AdminRoutes<'a, P> {
                 let related_stores = RelatedStores {
                     history: self.telemetry.history.clone(),
                     kept: self.kept.clone(),
+                    rules: self.rules.clone(),
                 };
                 let response =
                     run_parked_command(parking, &related_stores, path, &body.to_bytes()).await;

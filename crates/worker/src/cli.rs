@@ -8,6 +8,7 @@ pub(crate) mod destinations;
 mod init;
 pub(crate) mod migrate;
 pub(crate) mod parked;
+pub(crate) mod plan;
 pub(crate) mod source;
 pub(crate) mod test_destination;
 

@@ -56,6 +56,7 @@ pub mod commands {
     pub use crate::cli::parked::credentials::mask as mask_credentials;
     pub use crate::cli::parked::payload::format_payload;
     pub use crate::cli::parked::{ParkedCommand, ReplayCommand, operator, parse_note};
+    pub use crate::cli::plan::{PLAN_CHANGED, PlanArgs, plan_id};
     pub use crate::cli::source::{RemoteParking, WorkerLocator};
     pub use crate::cli::test_destination::test_destination;
     pub use crate::cli::{CommandError, announce_ready};

@@ -1,15 +1,19 @@
 //! Shows which routes match an event, and the requests that its destinations would get. It sends nothing.
 
 use std::collections::HashMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 use hookgate_delivery::destination::TemplatedHead;
 use hookgate_delivery::outcome::{FailedAttempt, Failure};
+use hookgate_delivery::parking::command::rerouting::RetryRules;
 use hookgate_delivery::pattern::matches_pattern;
+use hookgate_destinations::ConfiguredDestination;
 use hookgate_destinations::http::Http;
 use hookgate_engine::reshape::Reshaper;
 use hookgate_engine::reshape::input::InputCache;
 use hookgate_engine::reshape::script::{Script, any_passes};
+use hookgate_engine::routing::Routing;
 use hookgate_engine::routing::route::source::{EventSource, SourceRules};
 use hookgate_engine::routing::route::{LIST_SEPARATOR, Route, RouteIndex, SYSTEM_NAME};
 use hookgate_engine::signature::without_owners_signature;
@@ -152,6 +156,15 @@ fn mask_query(event: &mut Received<'_>, kept_names: &KeptNames) {
 }
 
 impl Previewer {
+    /// Returns the rules with which a worker that had just loaded these routes would retry the tenant's events.
+    pub fn into_retry_rules(mut self) -> Arc<dyn RetryRules> {
+        let mut namesakes = self.sources.shared.clone();
+        namesakes.retain(|name| !self.is_file_tenant && self.sources.is_namesake(name));
+        self.index.sources.shared = namesakes;
+        let names = self.destinations.into_keys().collect();
+        Arc::new(Routing::<ConfiguredDestination>::outline(self.index, names))
+    }
+
     /// Previews a message that has its real body. `fetched` stands for the response to each `refetch`.
     pub async fn run(&self, message: &Message, fetched: Option<&[u8]>) -> Result<Preview, String> {
         let preview = self.evaluate(message, fetched);

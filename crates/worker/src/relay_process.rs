@@ -103,6 +103,7 @@ pub(crate) async fn run(
                 parking: None,
                 backlog: None,
                 kept: None,
+                rules: None,
                 source: "the database",
             };
             routes.respond(&process.access, request).await

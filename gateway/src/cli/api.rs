@@ -18,7 +18,7 @@ use std::io::Write;
 use super::ConfigFile;
 use super::admin_client::{AdminClientError, exit_code};
 pub(super) use client::{
-    ApiAddress, ApiClient, ApiOptions, OptionalApi, parse, percent_encode, with_query,
+    ApiAddress, ApiClient, ApiOptions, OptionalApi, parse, percent_encode, with_plan, with_query,
 };
 pub(super) use print::print_warnings;
 

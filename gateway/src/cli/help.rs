@@ -113,6 +113,7 @@ Examples:
   hookgate tenants pause shop --api https://hookgate.internal --token file:admin.key
   hookgate tenants disable shop
   hookgate tenants resume shop
+  hookgate tenants delete shop --dry-run
   hookgate tenants delete shop --yes
   hookgate tenants export > tenants.toml
   hookgate tenants apply tenants.toml --dry-run

@@ -12,14 +12,13 @@ use hookgate_control::EventPreview;
 use hookgate_message::{Message, escape};
 use hookgate_service::preview::describe;
 use hookgate_settings::LoadedConfig;
-use hookgate_worker::hosted::preview::Audience;
 
 use super::admin_client::{AdminClientError, exit_code, runtime};
 use super::api::ApiCommand as _;
 use super::api::objects::ApiRoutesCommand;
 use super::help;
 use super::history::{self, SourceFilter};
-use super::stored_tenants::{StoredTenants, all_sources};
+use super::stored_tenants::Previewers;
 
 /// The subcommands of `routes`.
 #[derive(Debug, Subcommand)]
@@ -124,14 +123,7 @@ impl RouteTest {
         let fetched = fetched.transpose()?;
         let (source, message) = self.message(&loaded, err)?;
         let (tenant, name) = source.split_once('/').unwrap_or_default();
-        let config = StoredTenants::with_tenant(&loaded, tenant)?.map(|(_, config)| config);
-        let mut previewer = loaded.previewer(tenant, config.as_ref(), Audience::Operator);
-        if config.is_some() {
-            let sources = all_sources(&loaded)?.into_iter();
-            let shared = sources.filter(|source| source.account.is_some());
-            let names = shared.map(|source| source.name.to_string());
-            previewer.sources.shared.extend(names);
-        }
+        let (previewer, config) = Previewers::new(loaded).get(tenant)?;
         let preview = runtime()?.block_on(previewer.run(&message, fetched.as_deref()));
         let preview = describe(preview.map_err(escaped_error)?, config.as_ref(), usize::MAX);
         if self.json {

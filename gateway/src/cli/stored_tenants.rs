@@ -11,8 +11,14 @@ use hookgate_settings::aws_environment::AwsEnvironment;
 use hookgate_settings::settings::SourceSettings;
 use hookgate_settings::sources::migrate_source;
 use hookgate_settings::{LoadedConfig, Settings};
+use hookgate_worker::hosted::preview::{Audience, Previewer};
 
 use super::admin_client::{AdminClientError, Result};
+
+fn is_in_file(loaded: &LoadedConfig, tenant: &str) -> bool {
+    let mut sources = loaded.settings.sources.iter();
+    sources.any(|source| source.tenant.as_str() == tenant)
+}
 
 /// The control store, with its encryption keys.
 pub(super) struct StoredTenants {
@@ -52,8 +58,7 @@ impl StoredTenants {
 
     /// Reads a tenant, unless the file defines it.
     pub fn with_tenant(loaded: &LoadedConfig, name: &str) -> Result<Option<(Self, TenantConfig)>> {
-        let mut in_file = loaded.settings.sources.iter();
-        if in_file.any(|source| source.tenant.as_str() == name) {
+        if is_in_file(loaded, name) {
             return Ok(None);
         }
         let Some(tenants) = Self::open(loaded)? else {
@@ -83,6 +88,43 @@ pub(super) fn all_sources(loaded: &LoadedConfig) -> Result<Vec<SourceSettings>> 
         }
     }
     Ok(sources)
+}
+
+/// Builds previews of the routes of any tenant. It reads the control store only for a tenant that the file lacks.
+pub(super) struct Previewers {
+    pub loaded: LoadedConfig,
+    /// The control store, and the names of its tenants' shared sources.
+    stored: Option<(StoredTenants, Vec<String>)>,
+}
+
+impl Previewers {
+    pub fn new(loaded: LoadedConfig) -> Self {
+        Self {
+            loaded,
+            stored: None,
+        }
+    }
+
+    /// Returns a tenant's previewer, and its settings if the API defines it.
+    pub fn get(&mut self, tenant: &str) -> Result<(Previewer, Option<TenantConfig>)> {
+        let loaded = &self.loaded;
+        let is_in_file = is_in_file(loaded, tenant);
+        if !is_in_file
+            && self.stored.is_none()
+            && let Some(tenants) = StoredTenants::open(loaded)?
+        {
+            let sources = all_sources(loaded)?.into_iter();
+            let shared = sources.filter(|source| source.account.is_some());
+            self.stored = Some((tenants, shared.map(|it| it.name.to_string()).collect()));
+        }
+        let Some((tenants, shared)) = self.stored.as_ref().filter(|_| !is_in_file) else {
+            return Ok((loaded.previewer(tenant, None, Audience::Operator), None));
+        };
+        let config = tenants.config(tenant, None)?;
+        let mut previewer = loaded.previewer(tenant, config.as_ref(), Audience::Operator);
+        previewer.sources.shared.extend(shared.iter().cloned());
+        Ok((previewer, config))
+    }
 }
 
 /// Returns the tenant, of the file or of the API, to which an account of a source is bound.

@@ -5,10 +5,11 @@ mod remote_parking;
 use std::collections::BTreeMap;
 use std::io::Write;
 use std::path::Path;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 
 use clap::{Args, Subcommand};
 use hookgate_control::CommandRecord;
+use hookgate_delivery::parking::command::rerouting::TenantRules;
 use hookgate_delivery::parking::command::{Command, CommandKind, Row};
 use hookgate_history::HistorySettings;
 use hookgate_net::proxy::Proxy;
@@ -25,6 +26,7 @@ use super::admin_client::{self, load_history_settings, load_running_config};
 use super::api::objects::{DESTINATIONS, ObjectCommand};
 use super::api::{self, ApiCommand as _, ApiOptions, OptionalApi};
 use super::audit;
+use super::stored_tenants::Previewers;
 use super::{ConfigFile, EXIT_CONFIG, EXIT_FAILED, EXIT_OK, json_report, status};
 
 /// The maximum number of parked keys that one audit record names.
@@ -237,6 +239,19 @@ impl WorkerLocator for ParkingLocation {
             .connect(&self.file.config)
             .map_err(remote_parking::command_error)?;
         Ok(client.map(|client| Arc::new(ApiParking(client)) as _))
+    }
+
+    fn retry_rules(&self) -> Option<TenantRules> {
+        let (loaded, _) = self.file.load_config().ok()?;
+        // Without routes, the consumers are the user's own programs.
+        if !loaded.settings.worker.sections.delivers() {
+            return None;
+        }
+        let previewers = Mutex::new(Previewers::new(loaded));
+        Some(Arc::new(move |tenant| {
+            let (previewer, _) = previewers.lock().ok()?.get(tenant).ok()?;
+            Some(previewer.into_retry_rules())
+        }))
     }
 
     fn record(&self, command: &Command, keys: &[Row], err: &mut dyn Write) {

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use axum::http::{Method, StatusCode};
-use hookgate_control::{EMPTY_PLAN, Finding, Trial};
+use hookgate_control::{Finding, Trial};
 use maud::{Markup, html};
 use serde::de::{DeserializeOwned, IgnoredAny};
 use serde_json::{Value, json};
@@ -44,9 +44,15 @@ pub(crate) trait ObjectForm: 'static {
         String::new()
     }
 
-    /// Saves the inputs that do not belong to the object. `check` makes the API validate the object without saving it.
+    /// Returns the effects of the inputs that do not belong to the object.
+    fn related_plan(_visit: &Visit) -> impl Future<Output = Result<Plan>> + Send {
+        async { Ok(Plan::default()) }
+    }
+
+    /// Saves those inputs, with the id of their plan. `check` makes the API validate the object without saving it.
     fn save_related(
         _visit: &Visit,
+        _plan: &str,
         _check: impl Future<Output = Result<()>> + Send,
     ) -> impl Future<Output = Result<()>> + Send {
         async { Ok(()) }
@@ -310,20 +316,23 @@ async fn save<F: ObjectForm>(
     draft: &Draft,
 ) -> std::result::Result<TenantObject, Unsaved> {
     let settings = submitted_settings::<F>(visit, draft).map_err(Unsaved::Rejected)?;
-    let id = match plan_of::<F>(visit, draft, &settings).await {
-        Some(plan) if plan.needs_confirmation(visit) => return Err(Unsaved::Unconfirmed(plan)),
-        Some(plan) => plan.id,
-        None => EMPTY_PLAN.into(),
-    };
+    let own = plan_of::<F>(visit, draft, &settings)
+        .await
+        .unwrap_or_default();
+    let related = F::related_plan(visit).await.map_err(Unsaved::Rejected)?;
+    let plan = own.and(&related);
+    if plan.needs_confirmation(visit) {
+        return Err(Unsaved::Unconfirmed(plan));
+    }
     let dry_run = async {
         send::<F, IgnoredAny>(visit, draft, Method::PUT, "?dry_run=true", &settings)
             .await
             .map(drop)
     };
-    F::save_related(visit, dry_run)
+    F::save_related(visit, &related.id, dry_run)
         .await
         .map_err(Unsaved::Rejected)?;
-    let query = format!("?{}={id}", plan::FIELD);
+    let query = format!("?{}={}", plan::FIELD, own.id);
     send::<F, _>(visit, draft, Method::PUT, &query, &settings)
         .await
         .map_err(Unsaved::Rejected)

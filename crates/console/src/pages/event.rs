@@ -152,7 +152,7 @@ fn render_actions(visit: &Visit, event: &Event, has_body: bool, can_replay: bool
     html! {
         @if is_parked {
             a.button href=(parked::url(&event.tenant, &event.group)) { "Open the parked key" }
-            @if visit.can_act() { (action_button(&link(Some(&event.tenant), "/parked/key"), "retry", "Retry", "primary", &[("key", &event.group)])) }
+            @if visit.can_act() { (action_button(&link(Some(&event.tenant), "/parked"), "all", "Retry", "primary", &[("key", &event.group)])) }
         }
         @if has_body {
             a.button href=(visit.link(&format!("/deliveries/{}/payload", encode_path_segment(&event.delivery)))) { "Download" }

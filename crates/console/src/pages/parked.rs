@@ -1,4 +1,4 @@
-//! Shows one parked key, and retries, skips or drops its events.
+//! Shows one parked key, stops its retry, and skips or drops its events.
 
 use std::sync::Arc;
 
@@ -124,13 +124,14 @@ async fn render_actions(visit: &Visit, key: &ParkedKey) -> Markup {
             .or(visit.fields.get("destination"))
             .map(|name| ("destination", name)),
     );
-    let button = |action, label, class| {
-        action_button(&visit.link("/parked/key"), action, label, class, &filter)
-    };
     html! {
         (removal_question(visit, "drop", &filter).await)
         (removal_question(visit, "skip", &skip_filter).await)
-        @if key.retrying { (button("stop", "Stop retrying", "")) } @else { (button("retry", "Retry", "primary")) }
+        @if key.retrying {
+            (action_button(&visit.link("/parked/key"), "stop", "Stop retrying", "", &filter))
+        } @else {
+            (action_button(&visit.link("/parked"), "all", "Retry", "primary", &filter))
+        }
     }
 }
 
@@ -172,10 +173,6 @@ fn chosen_key(visit: &Visit) -> Result<&str> {
         .ok_or_else(|| Problem::not_found("key"))
 }
 
-/// What a retry does with the events of a key.
-pub(super) const RETRY_RULE: &str = "A retry applies the current routes to each event, in order. \
-    It drops the event if they do, or if its destination has been deleted and no other takes it.";
-
 async fn render_key(visit: &Visit, key: &ParkedKey) -> Result<Markup> {
     let all_events = with_query(&visit.link("/events"), &[("key", &key.key)]);
     Ok(html! {
@@ -200,7 +197,7 @@ async fn render_key(visit: &Visit, key: &ParkedKey) -> Result<Markup> {
             } @else {
                 "Fix the cause at the destination"
             }
-            ", then retry. " (RETRY_RULE)
+            ", then retry."
         }
     })
 }
@@ -231,7 +228,6 @@ pub(crate) async fn show(visit: Arc<Visit>) -> Result<Reply> {
 
 fn describe_result(action: &str, key: &ParkedKey) -> Message {
     match action {
-        "retry" => Message::done("the key is being retried"),
         "stop" => Message::done("the retry has been stopped"),
         "skip" if !key.skipped_items.is_empty() => Message::new(
             "good",
@@ -249,7 +245,7 @@ pub(crate) async fn change(visit: Arc<Visit>) -> Result<Reply> {
     let name = chosen_key(&visit)?;
     let action = visit.fields.get("action").unwrap_or_default();
     let call = match action {
-        "retry" | "stop" => ApiCall::new(Method::POST, "/parked"),
+        "stop" => ApiCall::new(Method::POST, "/parked"),
         _ => plan::confirmed(&visit, Method::POST, "/parked"),
     };
     let filter = visit.fields.select(&FILTER);
@@ -267,7 +263,7 @@ pub(crate) async fn change(visit: Arc<Visit>) -> Result<Reply> {
         .first()
         .map_or_else(unchanged, |key| describe_result(action, key));
     // After a removal, the key may still be parked for other destinations.
-    let query = if matches!(action, "retry" | "stop") {
+    let query = if action == "stop" {
         filter
     } else {
         vec![("key", name)]

@@ -1,4 +1,4 @@
-//! Lists parked keys with their causes, and retries a selection or all of them.
+//! Lists parked keys with their causes.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -7,8 +7,8 @@ use std::time::{Duration, Instant};
 
 use hookgate_control::{ParkedEvent, ParkedKey};
 use maud::{Markup, html};
-use serde_json::json;
 
+use super::parked_retry::REST;
 use super::{page_target, parked};
 use crate::client::Result;
 use crate::model::List;
@@ -17,7 +17,6 @@ use crate::view::components::{
 };
 use crate::view::format::{count, number, time_ago};
 use crate::view::layout::{Page, Reply};
-use crate::view::message::Message;
 use crate::visit::{Visit, link, with_query};
 
 /// The fields that select keys, which have the names of the API's parameters.
@@ -34,9 +33,6 @@ const MAX_CAUSES: usize = 10;
 
 /// The length from which a cause is cut off. The page of a key has the whole error.
 const MAX_CAUSE_BYTES: usize = 200;
-
-/// The time after which "Retry all" asks to be continued. A proxy may close a connection that is idle for a minute.
-const RETRY_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The reason why keys are parked.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
@@ -201,7 +197,9 @@ pub(crate) async fn list(visit: Arc<Visit>) -> Result<Reply> {
     let summary = Summary::read(&visit, &filter).await?;
     let url = visit.link("/parked");
     let can_retry = visit.can_act();
-    let rest = visit.fields.get("rest");
+    let rest = visit.fields.get(REST);
+    // The last retries may have ended between the two reads.
+    let is_retrying = summary.retrying > 0 || page.items.iter().any(|key| key.retrying);
     let body = html! {
         form.filters role="search" {
             (field(&visit, "source", "Source", if visit.tenant.is_some() { "" } else { "tenant/source" }))
@@ -210,73 +208,22 @@ pub(crate) async fn list(visit: Arc<Visit>) -> Result<Reply> {
             div.actions { button.button { "Filter" } a.button href=(url) { "Clear" } }
         }
         @if rest.is_some() { (notice("warn", "there are more keys than one request could retry", Some("choose Continue for the others"))) }
-        div data-refresh=[(summary.retrying > 0).then_some(2)] data-progress {
+        div data-refresh=[is_retrying.then_some(2)] data-progress {
             @if summary.retrying > 0 { (notice("warn", &format!("{} left to retry", summary.describe_key_count(summary.retrying)), Some("a key leaves this list when its events have been delivered"))) }
             (summary.render_causes())
             (render_keys(&visit, &page, &filter, can_retry))
         }
     };
     let question = format!(
-        "Retry {}? {}",
+        "Retry {}? You are asked again if the current routes would drop or move any event.",
         summary.describe_key_count(summary.keys),
-        parked::RETRY_RULE
     );
     let actions = html! {
         @if let Some(rest) = rest.filter(|_| can_retry) {
-            (action_button(&url, "all", "Continue", "primary", &[&filter[..], &[("rest", rest)]].concat()))
+            (action_button(&url, "all", "Continue", "primary", &[&filter[..], &[(REST, rest)]].concat()))
         } @else if can_retry && (summary.keys > 0 || !summary.is_complete) {
             (confirmation("Retry all", &question, action_button(&url, "all", "Retry all keys", "primary", &filter)))
         }
     };
     Page::new("Parked keys", body).with_actions(actions).into()
-}
-
-/// Retries the keys that match `filter`. Returns their number, and the position from which to continue if time has run out.
-async fn retry_all(
-    visit: &Visit,
-    filter: &BTreeMap<&str, &str>,
-) -> Result<(usize, Option<String>)> {
-    let mut keys = 0;
-    let started = Instant::now();
-    let mut cursor = visit.fields.get("rest").map(str::to_owned);
-    loop {
-        let request_body = json!({ "action": "retry", "filter": filter, "after": cursor });
-        let page: List<ParkedKey> = visit.post("/parked", &request_body).await?;
-        (keys, cursor) = (keys + page.items.len(), page.next);
-        if cursor.is_none() || started.elapsed() >= RETRY_TIMEOUT {
-            return Ok((keys, cursor));
-        }
-    }
-}
-
-pub(crate) async fn retry(visit: Arc<Visit>) -> Result<Reply> {
-    let mut query = visit.fields.select(&FILTER);
-    let mut filter: BTreeMap<_, _> = query.iter().copied().collect();
-    let mut keys = 0;
-    let mut resume_cursor = None;
-    if visit.fields.get("action") == Some("all") {
-        (keys, resume_cursor) = retry_all(&visit, &filter).await?;
-    }
-    for key in visit.fields.get_all("selected") {
-        filter.insert("key", key);
-        let change = json!({ "action": "retry", "filter": filter });
-        keys += visit
-            .post::<List<ParkedKey>>("/parked", &change)
-            .await?
-            .items
-            .len();
-    }
-    query.extend(
-        resume_cursor
-            .as_deref()
-            .map(|resume_cursor| ("rest", resume_cursor)),
-    );
-    let message = match keys {
-        0 => Message::new("warn", "no key was retried", None),
-        _ => Message::done(&format!("retrying {}", count(keys as u64, "key"))),
-    };
-    Ok(Reply::Result(
-        with_query(&visit.link("/parked"), &query),
-        message,
-    ))
 }

@@ -14,12 +14,36 @@ use crate::visit::{Visit, tenant_scoped_path, with_query};
 pub(super) const FIELD: &str = "plan";
 
 /// The effects of a change, as a dry run has found them.
-pub(super) struct Plan {
+pub(crate) struct Plan {
     pub id: String,
     pub warnings: Vec<Finding>,
 }
 
+impl Default for Plan {
+    fn default() -> Self {
+        Self {
+            id: EMPTY_PLAN.into(),
+            warnings: Vec::new(),
+        }
+    }
+}
+
 impl Plan {
+    /// Returns one question for two changes.
+    pub fn and(&self, other: &Self) -> Self {
+        let mut both = Self {
+            id: self.id.clone(),
+            warnings: self.warnings.clone(),
+        };
+        if other.id != EMPTY_PLAN {
+            both.id += &other.id;
+            let is_new = |new: &&Finding| self.warnings.iter().all(|it| it.message != new.message);
+            both.warnings
+                .extend(other.warnings.iter().filter(is_new).cloned());
+        }
+        both
+    }
+
     /// Returns whether the change affects events, and the submitted form does not confirm that yet.
     pub fn needs_confirmation(&self, visit: &Visit) -> bool {
         self.id != EMPTY_PLAN && visit.fields.get(FIELD) != Some(&self.id)

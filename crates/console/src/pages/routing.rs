@@ -10,6 +10,7 @@ use serde_json::{Value, json};
 
 use super::editor::{Draft, ObjectForm};
 use super::overview::problems;
+use super::plan::{self, Plan};
 use super::schema_form::{add_other_settings, input, select};
 use super::setup;
 use crate::client::{ApiCall, Problem, Result};
@@ -113,6 +114,14 @@ pub(super) async fn global_destination_names(visit: &Visit) -> Vec<String> {
     global.map(|backlog| backlog.name).collect()
 }
 
+/// Returns the tenant's routing settings, if the visitor has changed them.
+fn changed_routing(visit: &Visit) -> Option<Value> {
+    let choice = visit.fields.get("unmatched");
+    let seen = visit.fields.get(SEEN_UNMATCHED_FIELD);
+    (choice != seen.filter(|seen| *seen != DEFAULT_UNMATCHED))
+        .then(|| json!({ "unmatched": choice }))
+}
+
 impl ObjectForm for RouteForm {
     const NOUN: &str = "route";
     const ON_DELETION: &str = "Delete this route?";
@@ -179,22 +188,28 @@ impl ObjectForm for RouteForm {
         with_query("", &[("unmatched", unmatched)])
     }
 
+    async fn related_plan(visit: &Visit) -> Result<Plan> {
+        let Some(settings) = changed_routing(visit) else {
+            return Ok(Plan::default());
+        };
+        let call = ApiCall::new(Method::PUT, "/routing").with_json(&settings);
+        let (TenantRouting { warnings, .. }, id) = plan::dry_run(visit, call).await?;
+        Ok(Plan { id, warnings })
+    }
+
     /// The setting precedes the route, so that no event is parked in between.
     async fn save_related(
         visit: &Visit,
+        plan: &str,
         check: impl Future<Output = Result<()>> + Send,
     ) -> Result<()> {
-        let unmatched_choice = visit.fields.get("unmatched");
-        if unmatched_choice
-            != visit
-                .fields
-                .get(SEEN_UNMATCHED_FIELD)
-                .filter(|seen| *seen != DEFAULT_UNMATCHED)
-        {
+        if let Some(settings) = changed_routing(visit) {
             check.await?;
-            let call = ApiCall::new(Method::PUT, "/routing")
-                .with_json(&json!({ "unmatched": unmatched_choice }));
-            visit.send::<TenantRouting>(call).await?;
+            let call = plan::with_plan(Method::PUT, "/routing", plan).with_json(&settings);
+            visit
+                .send::<TenantRouting>(call)
+                .await
+                .map_err(plan::explain)?;
         }
         Ok(())
     }

@@ -19,6 +19,8 @@ use super::state::ApiState;
 use crate::model::document::TenantDocument;
 use crate::operations::Control;
 use crate::operations::call::{Call, Outcome};
+use crate::operations::routing::RoutingSettings;
+use crate::operations::tenants::{RequestedState, TenantSettings};
 use crate::problem::ApiResult;
 
 /// The maximum number of tenants that a warning names.
@@ -29,6 +31,7 @@ pub(super) enum Change {
     DeleteTenant,
     DisableTenant,
     PutLimits(Limits),
+    PutRouting(RoutingSettings),
     DeleteSource(String),
     /// Leaves a source without `account`.
     UnshareSource(String),
@@ -38,6 +41,10 @@ pub(super) enum Change {
 }
 
 impl Change {
+    pub fn of_tenant(settings: &TenantSettings) -> Option<Self> {
+        matches!(settings.state, Some(RequestedState::Disabled)).then_some(Self::DisableTenant)
+    }
+
     /// Returns whether a call gets the warnings even if it neither is a dry run nor names a plan.
     fn always_warns(&self) -> bool {
         matches!(
@@ -76,19 +83,35 @@ pub(super) async fn plan(
         let name = tenant.to_owned();
         // The operation itself reports a missing tenant, and can delete an unreadable one.
         let document = state.run(move |control| Ok(control.document(&name).ok()));
-        let planner = Planner {
+        let document = document.await?.map(|(document, _)| document);
+        plan = describe(
             state,
-            tenant,
-            document: document
-                .await?
-                .map(|(document, _)| document)
-                .unwrap_or_default(),
-            counter: Counter { state, tenant },
-            is_asked: is_wanted,
-        };
-        planner.describe(change, &mut plan).await?;
+            (tenant, document.unwrap_or_default()),
+            change,
+            is_wanted,
+        )
+        .await?;
     }
     plan.check(call)?;
+    Ok(plan)
+}
+
+/// Returns the plan for a change to a tenant that has the settings `document`.
+pub(super) async fn describe(
+    state: &Arc<ApiState>,
+    (tenant, document): (&str, TenantDocument),
+    change: Change,
+    is_asked: bool,
+) -> ApiResult<Plan> {
+    let planner = Planner {
+        state,
+        tenant,
+        document,
+        counter: Counter { state, tenant },
+        is_asked,
+    };
+    let mut plan = Plan::default();
+    planner.describe(change, &mut plan).await?;
     Ok(plan)
 }
 
@@ -116,6 +139,8 @@ impl Planner<'_> {
             }
             Change::DisableTenant => self.customers(None, GET_404, plan).await?,
             Change::PutLimits(limits) => self.expired_events(&limits, plan).await,
+            Change::PutRouting(settings) if settings.unmatched == self.document.unmatched => {}
+            Change::PutRouting(_) => self.held_events(self.counter.waiting().await.as_ref(), plan),
             Change::DeleteSource(name) => {
                 self.remaining_events(&name, plan).await;
                 self.customers(Some(name), GET_404, plan).await?;
@@ -135,11 +160,15 @@ impl Planner<'_> {
         let waiting = waiting.map_or(Count::Unknown, |counts| {
             Count::Exactly(counts.values().sum())
         });
+        let mut hint = Some(
+            "\nhint: to keep further events from arriving meanwhile, disable the tenant first",
+        );
         for (count, state) in [(waiting, "waiting"), (parked, "parked")] {
             if !count.is_zero() {
                 plan.add(format!(
-                    "{} will be discarded\nhint: to keep further events from arriving meanwhile, disable the tenant first",
-                    count.of(&format!("{state} event"))
+                    "{} will be discarded{}",
+                    count.of(&format!("{state} event")),
+                    hint.take().unwrap_or_default()
                 ));
             }
         }

@@ -41,7 +41,7 @@ pub(super) fn routes() -> OpenApiRouter<Arc<ApiState>> {
 }
 
 /// Names the changes to one kind of object that may affect events.
-trait AffectsEvents {
+pub(super) trait AffectsEvents {
     fn replacement(&self, name: String) -> Option<Change>;
     fn deletion(name: String) -> Change;
 }

@@ -3,6 +3,7 @@
 //! A change starts with a dry run, and then applies only to the keys that are still as that has found them. The audit record is
 //! written in between, so no change lacks one.
 
+use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -14,6 +15,7 @@ use hookgate_config::units::Period;
 use hookgate_message::Name;
 use hookgate_schema::api::{NumberOrText, Timestamp};
 use serde::{Deserialize, Serialize};
+use serde_json::json;
 use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
@@ -27,7 +29,7 @@ use super::scoped::Scoped;
 use super::state::ApiState;
 use crate::host::Host;
 use crate::host::delivery::{ParkedAction, ParkedEvent, ParkedKey, ParkedPage, ParkedRequest};
-use crate::operations::scope::check_terms;
+use crate::operations::scope::{TenantScope, check_terms};
 use crate::problem::{ApiError, ApiResult};
 use crate::time::{JobRate, SearchTime};
 
@@ -170,6 +172,41 @@ struct ParkedChange {
     reason: Option<String>,
 }
 
+impl ParkedChange {
+    fn validate(&self, scope: &TenantScope) -> ApiResult<()> {
+        if self.total_rate.is_some() && (self.rate.is_some() || self.action != ParkedAction::Retry)
+        {
+            return Err(ApiError::invalid(
+                "total_rate",
+                "this field applies only to a retry without `rate`",
+            ));
+        }
+        if self.total_rate.is_some() && scope.is_restricted() {
+            return Err(ApiError::forbidden(
+                "total_rate",
+                "only an admin token may set this field",
+            ));
+        }
+        if self.filter.id.is_some() && self.action != ParkedAction::Skip {
+            return Err(ApiError::invalid(
+                "filter.id",
+                "only `skip` changes a single event",
+            ));
+        }
+        let is_name = |source: &str| Name::of_source(source).is_some();
+        if matches!(self.action, ParkedAction::Skip | ParkedAction::Drop)
+            && scope.tenant_name().is_none()
+            && self.filter.source.as_deref().is_some_and(is_name)
+        {
+            return Err(ApiError::invalid(
+                "filter.source",
+                "the source names no tenant\nhint: write it as OWNER/SOURCE, or as */SOURCE for all tenants",
+            ));
+        }
+        Ok(())
+    }
+}
+
 /// Joins the host's pages, so that their number does not reveal how many keys other tenants have parked.
 async fn scan(host: Arc<dyn Host>, mut request: ParkedRequest) -> ApiResult<ParkedPage> {
     let started = Instant::now();
@@ -200,18 +237,55 @@ async fn apply(
         confirmed: Some(found.items.iter().map(|key| key.target.clone()).collect()),
         ..request
     };
+    let found_keys = found.items.into_iter();
+    let mut reroutings: HashMap<_, _> = found_keys.map(|key| (key.key, key.rerouting)).collect();
     let mut changed = ParkedPage {
         items: Vec::new(),
         ..found
     };
     loop {
         let page = host.run_parked_request(request.clone()).await?;
-        changed.items.extend(page.items);
+        changed
+            .items
+            .extend(page.items.into_iter().map(|key| ParkedKey {
+                rerouting: reroutings.remove(&key.key).flatten(),
+                ..key
+            }));
         changed.spared.extend(page.spared);
         if page.next.is_none() || (changed.next.is_some() && page.next >= changed.next) {
             return Ok(changed);
         }
         request.after = page.next;
+    }
+}
+
+/// Returns the plan of a change. A retry that neither drops nor moves an event has no effect in it.
+fn plan_of(request: &ParkedRequest, keys: &[ParkedKey]) -> Plan {
+    let removes = matches!(
+        request.action,
+        Some(ParkedAction::Skip | ParkedAction::Drop)
+    );
+    let affected = keys.iter().filter(|key| removes || key.rerouting.is_some());
+    let fact = |key: &ParkedKey| {
+        // The number of unexamined events grows with every arrival.
+        let rerouting = key
+            .rerouting
+            .as_ref()
+            .map(|it| (&it.events, it.unexamined > 0));
+        json!([key.target, request.skips_whole_event, rerouting]).to_string()
+    };
+    Plan::of_facts(affected.map(fact))
+}
+
+fn hide_global_successors(scope: &TenantScope, page: &mut ParkedPage) {
+    let reroutings = page.items.iter_mut().flat_map(|key| &mut key.rerouting);
+    let events = reroutings.flat_map(|rerouting| &mut rerouting.events);
+    for names in events.flat_map(|events| &mut events.to) {
+        for name in &mut *names {
+            *name = scope.visible_name(name);
+        }
+        names.sort_unstable();
+        names.dedup();
     }
 }
 
@@ -300,37 +374,8 @@ async fn change_parked_keys(
     PlannedCall(call): PlannedCall,
     JsonBody(change): JsonBody<ParkedChange>,
 ) -> ApiResult<Response> {
+    change.validate(&tenant.scope)?;
     let (actor, reason) = tenant.scope.author_and_reason(change.reason)?;
-    if change.total_rate.is_some()
-        && (change.rate.is_some() || change.action != ParkedAction::Retry)
-    {
-        return Err(ApiError::invalid(
-            "total_rate",
-            "this field applies only to a retry without `rate`",
-        ));
-    }
-    if change.total_rate.is_some() && tenant.scope.is_restricted() {
-        return Err(ApiError::forbidden(
-            "total_rate",
-            "only an admin token may set this field",
-        ));
-    }
-    if change.filter.id.is_some() && change.action != ParkedAction::Skip {
-        return Err(ApiError::invalid(
-            "filter.id",
-            "only `skip` changes a single event",
-        ));
-    }
-    let is_name = |source: &str| Name::of_source(source).is_some();
-    if matches!(change.action, ParkedAction::Skip | ParkedAction::Drop)
-        && tenant.scope.tenant_name().is_none()
-        && change.filter.source.as_deref().is_some_and(is_name)
-    {
-        return Err(ApiError::invalid(
-            "filter.source",
-            "the source names no tenant\nhint: write it as OWNER/SOURCE, or as */SOURCE for all tenants",
-        ));
-    }
     let rate = change.rate.or(change.total_rate);
     let mut request = ParkedRequest {
         action: Some(change.action),
@@ -358,14 +403,15 @@ async fn change_parked_keys(
         ParkedAction::Skip => "skip",
         ParkedAction::Drop => "drop",
     };
+    if change.action == ParkedAction::Retry && (call.is_dry_run || call.plan.is_some()) {
+        tenant.refresh().await;
+        request.tenants = Some(tenant.tenant_lookup());
+    }
     let mut page = tenant
         .with_delivery_host(|host| scan(host, request.clone()))
         .await?;
-    let plan = Plan::of_facts(
-        page.items
-            .iter()
-            .map(|key| format!("{action} {}", key.target)),
-    );
+    hide_global_successors(&tenant.scope, &mut page);
+    let plan = plan_of(&request, &page.items);
     plan.check(&call)?;
     if !call.is_dry_run && !page.items.is_empty() {
         let detail = describe(change.action, &page.items);

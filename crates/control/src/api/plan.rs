@@ -46,7 +46,7 @@ impl Plan {
         self.warnings.push(warning.into());
     }
 
-    fn id(&self) -> String {
+    pub fn id(&self) -> String {
         if self.facts.is_empty() {
             EMPTY_PLAN.into()
         } else {

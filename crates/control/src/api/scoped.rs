@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::extract::{FromRequestParts, RawPathParams};
+use axum::http::StatusCode;
 use axum::http::request::Parts;
 use hookgate_history::HistoryStore;
 use tokio::time::timeout;
@@ -14,8 +15,9 @@ use super::extract::actor;
 use super::permits::PermitPurpose;
 use super::state::ApiState;
 use crate::host::Host;
-use crate::host::delivery::BacklogStatus;
+use crate::host::delivery::{BacklogStatus, DeliveryError, TenantLookup};
 use crate::operations::Control;
+use crate::operations::call::ManagedBy;
 use crate::operations::scope::TenantScope;
 use crate::problem::{ApiError, ApiResult};
 
@@ -92,6 +94,16 @@ impl Scoped {
             work.await
         });
         self.state.join(operation).await
+    }
+
+    pub fn tenant_lookup(&self) -> TenantLookup {
+        let state = Arc::clone(&self.state);
+        Arc::new(move |name| match state.control.document(name) {
+            Ok((document, ManagedBy::Api)) => Ok(Some(document.to_config(name))),
+            Ok((_, ManagedBy::File)) => Ok(None),
+            Err(error) if error.status() == StatusCode::NOT_FOUND => Ok(None),
+            Err(_) => Err(DeliveryError::Store("the tenant cannot be read".into())),
+        })
     }
 
     pub fn backlogs(&self) -> Arc<BacklogCache> {

@@ -12,14 +12,12 @@ use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
 use super::effects::{Change, change_as_planned};
-use super::extract::{
-    DryRun, JsonBody, Paging, PlanQuery, PlannedCall, Preconditions, QueryParameters,
-};
+use super::extract::{JsonBody, Paging, PlanQuery, PlannedCall, Preconditions, QueryParameters};
 use super::state::ApiState;
 use super::{former_tenant, reply};
-use crate::operations::call::{Call, Outcome};
+use crate::operations::call::Outcome;
 use crate::operations::routing::{RoutingSettings, TenantRouting};
-use crate::operations::tenants::{RequestedState, Tenant, TenantSettings};
+use crate::operations::tenants::{Tenant, TenantSettings};
 use crate::problem::{ApiResult, Finding};
 
 pub(super) fn routes() -> OpenApiRouter<Arc<ApiState>> {
@@ -114,8 +112,7 @@ async fn put_tenant(
     JsonBody(settings): JsonBody<TenantSettings>,
 ) -> ApiResult<Response> {
     let former_state = former_tenant::find(&state, &tenant).await?;
-    let change =
-        matches!(settings.state, Some(RequestedState::Disabled)).then_some(Change::DisableTenant);
+    let change = Change::of_tenant(&settings);
     let change = change_as_planned(
         &state,
         call,
@@ -202,17 +199,26 @@ async fn get_routing(
 
 /// Replaces a tenant's routing settings. Keys that are already parked need a retry.
 #[utoipa::path(
-    put, path = "/tenants/{tenant}/routing", tag = "routes", params(("tenant" = String, Path), DryRun, Preconditions), request_body = RoutingSettings,
+    put, path = "/tenants/{tenant}/routing", tag = "routes", params(("tenant" = String, Path), PlanQuery, Preconditions), request_body = RoutingSettings,
     responses((status = OK, description = "The settings", body = TenantRouting, headers(("ETag" = String)))),
 )]
 async fn put_routing(
     State(state): State<Arc<ApiState>>,
     Path(tenant): Path<String>,
-    call: Call,
+    PlannedCall(call): PlannedCall,
     JsonBody(settings): JsonBody<RoutingSettings>,
 ) -> ApiResult<Response> {
-    let change = state.change(call, &tenant, move |control, call, tenant| {
-        control.put_routing(call, tenant, settings)
-    });
-    Ok(reply::object(change.await?, |outcome| outcome.value))
+    let change = Some(Change::PutRouting(settings));
+    let change = change_as_planned(
+        &state,
+        call,
+        &tenant,
+        change,
+        move |control, call, tenant| control.put_routing(call, tenant, settings),
+    );
+    let (outcome, plan) = change.await?;
+    Ok(plan.label(reply::object(outcome, |outcome| TenantRouting {
+        warnings: [outcome.value.warnings, outcome.warnings].concat(),
+        ..outcome.value
+    })))
 }

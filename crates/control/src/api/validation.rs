@@ -15,10 +15,14 @@ use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
+use super::effects::{self, Change};
 use super::extract::{self, BODY_TIMEOUT, DryRun, MAX_BODY_BYTES};
+use super::objects::AffectsEvents;
+use super::plan::EMPTY_PLAN;
 use super::state::ApiState;
 use super::{former_tenant, reply};
 use crate::follower::Awaited;
+use crate::model::document::TenantDocument;
 use crate::operations::Control;
 use crate::operations::accounts::AccountPath;
 use crate::operations::call::Call;
@@ -66,8 +70,13 @@ struct Validation {
 /// A change that would succeed.
 #[derive(Serialize, ToSchema)]
 struct ValidChange {
-    /// The problems that would not prevent it.
+    /// The problems that would not prevent it, and its effects on events.
     warnings: Vec<Finding>,
+    /// The `Hookgate-Plan` of its dry run after the earlier changes.
+    plan: String,
+    /// The tenant's settings before the change, if the change may affect events.
+    #[serde(skip)]
+    effect: Option<(TenantDocument, Change)>,
 }
 
 fn parse<T: DeserializeOwned>(settings: &Value) -> ApiResult<T> {
@@ -87,6 +96,31 @@ struct DraftRun<'a> {
     call: &'a Call,
     tenant: &'a str,
     former: FormerTenant,
+}
+
+fn object_effect<T: AffectsEvents + DeserializeOwned>(
+    name: &str,
+    settings: Option<&Value>,
+) -> Option<Change> {
+    match settings {
+        Some(settings) => parse::<T>(settings).ok()?.replacement(name.into()),
+        None => Some(T::deletion(name.into())),
+    }
+}
+
+impl TenantChange {
+    fn effect(&self) -> Option<Change> {
+        let settings = self.settings.as_ref();
+        match self.path.split_once('/').unwrap_or((&self.path, "")) {
+            ("", _) => Change::of_tenant(&parse(settings?).ok()?),
+            ("limits", _) => parse(settings?).ok().map(Change::PutLimits),
+            ("routing", _) => parse(settings?).ok().map(Change::PutRouting),
+            ("sources", name) => object_effect::<SourceSettings>(name, settings),
+            ("destinations", name) => object_effect::<DestinationSettings>(name, settings),
+            ("routes", name) => object_effect::<RouteSettings>(name, settings),
+            _ => None,
+        }
+    }
 }
 
 impl DraftRun<'_> {
@@ -157,9 +191,21 @@ impl DraftRun<'_> {
             items: Vec::new(),
             error: None,
         };
+        // A new tenant has no events.
+        let exists = self.control.document(self.tenant).is_ok();
         for change in changes {
+            let effect = change.effect().filter(|_| exists).and_then(|effect| {
+                Some((
+                    self.control.draft_document(self.call, self.tenant).ok()?,
+                    effect,
+                ))
+            });
             match self.change(change) {
-                Ok(warnings) => validation.items.push(ValidChange { warnings }),
+                Ok(warnings) => validation.items.push(ValidChange {
+                    warnings,
+                    plan: EMPTY_PLAN.into(),
+                    effect,
+                }),
                 Err(error) if error.status().is_server_error() => return Err(error),
                 Err(error) => {
                     validation.error = Some(error.into());
@@ -218,5 +264,14 @@ async fn validate_changes(
         }
         .validate(&changes)
     });
-    Ok(reply::json(StatusCode::OK, &validation.await?))
+    let mut validation = validation.await?;
+    for item in &mut validation.items {
+        if let Some((document, change)) = item.effect.take() {
+            let plan =
+                Box::pin(effects::describe(&state, (&tenant, document), change, true)).await?;
+            item.plan = plan.id();
+            item.warnings.extend(plan.warnings);
+        }
+    }
+    Ok(reply::json(StatusCode::OK, &validation))
 }

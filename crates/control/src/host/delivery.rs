@@ -1,6 +1,7 @@
 //! The interface to the parking store and the destinations. A tenant's destination is named `TENANT/NAME`.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use async_trait::async_trait;
 use hookgate_config::problem::Problem;
@@ -236,8 +237,12 @@ pub enum ParkedAction {
     Drop,
 }
 
+/// Reads the settings of the named tenant, which are `None` unless the API defines it. It blocks.
+pub type TenantLookup =
+    Arc<dyn Fn(&str) -> Result<Option<TenantConfig>, DeliveryError> + Send + Sync>;
+
 /// Selects a tenant's parked keys, and may change them.
-#[derive(Debug, Clone, Default)]
+#[derive(Clone, Default)]
 #[expect(clippy::struct_excessive_bools, reason = "the options are independent")]
 pub struct ParkedRequest {
     /// The tenant's name, or nothing for all tenants.
@@ -281,6 +286,8 @@ pub struct ParkedRequest {
     pub reason: String,
     /// Selects only the keys whose [`ParkedKey::target`] is still one of these.
     pub confirmed: Option<BTreeSet<String>>,
+    /// If set, the dry run of a retry fills in [`ParkedKey::rerouting`].
+    pub tenants: Option<TenantLookup>,
 }
 
 /// One page of parked keys. A page can be empty although more follow.
@@ -329,6 +336,34 @@ pub struct ParkedKey {
     /// Beside `skipped_items`, the destinations at which the event had failed as a whole, and was removed as a whole.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub skipped_whole_at: Vec<String>,
+    /// In a retry that is a dry run or names a plan, the events that the current routes drop or move, if there are any.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rerouting: Option<Rerouting>,
+}
+
+/// The effect of the current routes on the events of a key that is retried.
+#[derive(Debug, Clone, Serialize, Deserialize, ToSchema)]
+pub struct Rerouting {
+    /// The events that are dropped or moved.
+    pub events: Vec<ReroutedEvents>,
+    /// The number of further events that may be: those after the first 1,000 at a destination, and large ones whose filter reads the body.
+    pub unexamined: u64,
+}
+
+/// Events of one type that are dropped or moved together.
+#[derive(Debug, Clone, Serialize, Deserialize, ToSchema)]
+pub struct ReroutedEvents {
+    /// The type of the events.
+    #[serde(rename = "type")]
+    pub kind: String,
+    /// The destination that they leave. It is missing if they have never been routed.
+    pub from: Option<String>,
+    /// The destinations that get them instead. It is missing if they are dropped. A tenant token sees a global one as `TENANT/(global)`.
+    pub to: Option<Vec<String>>,
+    /// Their number.
+    pub count: u64,
+    /// The `ce-id` of the first one.
+    pub first: String,
 }
 
 /// One item of an event that a transform has split.

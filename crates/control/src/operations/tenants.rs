@@ -240,6 +240,14 @@ impl Control {
         }
     }
 
+    /// Returns a tenant's settings after the earlier changes of a dry run.
+    pub fn draft_document(&self, call: &Call, name: &str) -> ApiResult<TenantDocument> {
+        match call.draft.as_ref().and_then(|draft| lock(draft).clone()) {
+            Some(row) => self.decrypt(&row),
+            None => Ok(self.document(name)?.0),
+        }
+    }
+
     fn decrypt(&self, row: &TenantRow) -> ApiResult<TenantDocument> {
         if row.state.is_deleted() {
             return Err(ApiError::not_found("tenant"));

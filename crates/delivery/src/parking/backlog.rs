@@ -9,6 +9,7 @@
 //! | [`route_check`] | The part of a key record that says with which routes its entries agree |
 //! | [`mixed_fleet`] | The facts about handovers that release 0.3.0 has to obey or preserve |
 //! | [`store`] | The interface that each parking store implements |
+//! | [`cursor`] | Reads the entries of a record |
 //! | [`key`] | The state transitions of one key at one destination |
 //! | `writer` | Combines concurrent writes into batches |
 //! | [`settings`] | Whether the backlog is on, and which destinations are paused |
@@ -16,6 +17,7 @@
 //!
 //! `hookgate_engine::processing` decides when an event moves to the backlog, and delivers it from there.
 
+pub mod cursor;
 pub mod key;
 pub mod mixed_fleet;
 pub mod parked;

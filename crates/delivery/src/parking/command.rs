@@ -4,6 +4,7 @@
 pub mod filter;
 mod removals;
 pub mod report;
+pub mod rerouting;
 mod selected;
 mod skip;
 
@@ -67,7 +68,7 @@ pub struct Command {
     #[serde(default)]
     pub reason: String,
     /// If set, selects only the keys whose [`Row::target`] is one of these.
-    #[serde(skip)]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub confirmed: Option<BTreeSet<String>>,
 }
 
@@ -81,6 +82,12 @@ impl Command {
     #[doc(hidden)]
     pub fn removes(&self) -> bool {
         !self.dry_run && matches!(self.what, CommandKind::Skip | CommandKind::Drop)
+    }
+
+    /// Returns whether the command is the dry run of a retry, which reports the events that the routes would drop or move.
+    #[doc(hidden)]
+    pub fn previews_retry(&self) -> bool {
+        self.dry_run && matches!(self.what, CommandKind::Retry | CommandKind::Replay)
     }
 
     /// Runs the command on all pages and returns the combined report.
@@ -173,6 +180,9 @@ impl Command {
         }
         // Reads that are no longer polled would keep their connections.
         drop(rows);
+        if let Some(rules) = related.rules.as_ref().filter(|_| self.previews_retry()) {
+            Box::pin(rerouting::examine(parking, &mut report.keys, rules)).await?;
+        }
         let mut plans = Vec::new();
         if self.what == CommandKind::Skip && unit == SkipUnit::Item {
             plans = Box::pin(skip::plan_skips(parking, &mut report)).await?;
@@ -183,7 +193,11 @@ impl Command {
             report.changed = true;
         }
         let skipped = plans.iter().flat_map(ItemSkip::parts).collect();
-        Ok(DetailedReport { report, skipped })
+        Ok(DetailedReport {
+            report,
+            skipped,
+            plan: None,
+        })
     }
 
     /// Returns a key's report row, or `None` if the command does not select the key.
@@ -199,12 +213,16 @@ impl Command {
         let selection = &self.which;
         let is_replay = self.what == CommandKind::Replay;
         let is_stopped = self.what == CommandKind::Stop && key.state == KeyState::Parked;
-        if is_stopped || !(is_replay || selection.has_time(key.since)) {
+        if is_stopped
+            || !selection.may_have_source(&parts)
+            || !(is_replay || selection.has_time(key.since))
+        {
             return Ok(None);
         }
         let first = parking.first(&group).await?;
         let Some(first) = first.filter(|first| {
-            selection.has_source(&first.event) && (is_replay || selection.has_kind(&first.event))
+            selection.has_source(first.event.source())
+                && (is_replay || selection.has_kind(&first.event))
         }) else {
             return Ok(None);
         };

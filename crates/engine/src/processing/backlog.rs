@@ -29,6 +29,7 @@ mod lease;
 mod monitor;
 pub(crate) mod patience;
 mod pause;
+mod retry_rules;
 mod route_rules;
 pub(crate) mod scheduler;
 mod settle;

@@ -18,6 +18,7 @@ use hookgate_delivery::destination::Deliver;
 use hookgate_delivery::event::Event;
 use hookgate_delivery::guard;
 use hookgate_delivery::parking::backlog::record::is_held_backlog;
+use hookgate_delivery::parking::command::rerouting::TenantRules;
 use hookgate_message::{Received, queue_epoch, tenant_version};
 use tokio::sync::Notify;
 
@@ -92,6 +93,12 @@ impl<D> LiveRouting<D> {
 }
 
 impl<D: Deliver> LiveRouting<D> {
+    /// Returns the current routing, for the dry run of a retry.
+    pub fn retry_rules(&self) -> TenantRules {
+        let routing = self.load_full();
+        Arc::new(move |_| Some(routing.clone()))
+    }
+
     /// Like [`Self::tenant_mode`], and also discards the events of deleted tenants' accounts. The result therefore does not apply
     /// to the other events of the key.
     pub(crate) async fn event_mode(

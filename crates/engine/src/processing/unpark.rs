@@ -75,7 +75,8 @@ impl<D: Deliver, P: Parking, H: WorkLease + Send + 'static> ParkedRetry<'_, D, P
             skip_unmatched(&work.telemetry, event);
             return self.unpark(&parked, &[], done_before, true).await;
         }
-        let owed_destinations = required_destinations(work, &parked, &lookup.done, rate);
+        let owed_destinations =
+            required_destinations(&work.routing.load(), &parked, &lookup.done, rate);
         let is_enabled = work.is_backlog_enabled() && owed_destinations.is_empty();
         if let Some(worker) = work.backlog_worker().filter(|_| !is_finished(&lookup.done)) {
             // The key stays marked for retry, so the next scan finds it again.

@@ -252,7 +252,7 @@ impl Fleet<'_> {
         let history = Arc::new(HistoryBuffer(self.operator.clone(), Mutex::default()));
         let related_stores = RelatedStores {
             history: WorkerHistory(history),
-            kept: None,
+            ..RelatedStores::default()
         };
         let name = destination.map(full_name);
         let store = &self.environment.store;

@@ -1,6 +1,7 @@
 //! The `parked` commands of both programs: parses the arguments and runs the resulting command on the parking store.
 
 pub(crate) mod credentials;
+mod pages;
 pub(crate) mod payload;
 mod print;
 mod replay;
@@ -17,10 +18,12 @@ use hookgate_delivery::history::WorkerHistory;
 use hookgate_delivery::parking::command::{Command, CommandKind, DetailedReport, Row, SkipUnit};
 use hookgate_history::Recorder;
 use hookgate_message::escape;
+use pages::Pages;
 pub use replay::ReplayCommand;
 use selection::Selection;
 use store::ParkingAccess;
 
+use super::plan::PlanArgs;
 use super::source::WorkerLocator;
 use super::{CommandError, command_failure, runtime};
 
@@ -120,9 +123,8 @@ pub struct ChangeArgs<L: WorkerLocator> {
     /// Select all parked keys
     #[arg(long)]
     all: bool,
-    /// Print what would be done, without changing anything
-    #[arg(long)]
-    dry_run: bool,
+    #[command(flatten)]
+    plan: PlanArgs,
     /// Your name in the audit record [default: $USER]
     #[arg(long, value_name = "NAME", value_parser = parse_note)]
     who: Option<String>,
@@ -199,7 +201,7 @@ impl<L: WorkerLocator> ChangeArgs<L> {
             which: self.which.filter_for(kind)?,
             what: kind,
             id,
-            dry_run: self.dry_run,
+            dry_run: self.plan.dry_run,
             rate,
             who: operator(self.who.as_deref()),
             reason: self.reason.clone().unwrap_or_default(),
@@ -222,14 +224,20 @@ impl<L: WorkerLocator> RetryArgs<L> {
 }
 
 impl<L: WorkerLocator> ParkedCommand<L> {
+    fn change(&self) -> Option<&ChangeArgs<L>> {
+        match self {
+            Self::Retry { paced, .. } | Self::Skip { paced, .. } | Self::Drop(paced) => {
+                Some(&paced.change)
+            }
+            Self::Stop(change) => Some(change),
+            Self::List(_) | Self::Show { .. } | Self::Audit { .. } => None,
+        }
+    }
+
     fn selection(&self) -> Option<&Selection> {
         match self {
             Self::List(args) | Self::Show { look: args, .. } => Some(&args.which),
-            Self::Retry { paced, .. } | Self::Skip { paced, .. } | Self::Drop(paced) => {
-                Some(&paced.change.which)
-            }
-            Self::Stop(change) => Some(&change.which),
-            Self::Audit { .. } => None,
+            _ => self.change().map(|change| &change.which),
         }
     }
 
@@ -289,14 +297,13 @@ impl<L: WorkerLocator> ParkedCommand<L> {
                     )),
                 }
             }
-            let report = store
-                .run(
-                    (&command, destination.as_deref()),
-                    skip_unit,
-                    &WorkerHistory(Arc::new(history.clone())),
-                    err,
-                )
-                .await;
+            let mut pages = Pages::new(&store, destination.as_deref());
+            pages.unit = skip_unit;
+            pages.related.history = WorkerHistory(Arc::new(history.clone()));
+            let report = match self.change() {
+                Some(change) => pages.change(&command, change, err).await,
+                None => pages.run(&command, None, err).await,
+            };
             history.close().await;
             report
         })?;
@@ -310,6 +317,9 @@ impl<L: WorkerLocator> ParkedCommand<L> {
             selection.warn_of_bound_accounts(command.what, &result.report.keys, err);
         }
         common.print(&command, &result, out)?;
+        if let Some(change) = self.change().filter(|_| !common.json) {
+            change.plan.print_hint(result.plan.as_deref(), err);
+        }
         check_unchanged_keys(&command, &result.report.spared)
     }
 }

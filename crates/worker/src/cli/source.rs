@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use clap::Args;
 use hookgate_config::problem::Problems;
+use hookgate_delivery::parking::command::rerouting::TenantRules;
 use hookgate_delivery::parking::command::{Audit, Command, DetailedReport, Row, SkipUnit};
 use hookgate_destinations::ConfiguredDestination;
 use hookgate_history::HistorySettings;
@@ -123,12 +124,13 @@ impl ConfigSource {
 
 /// A parking store that another machine operates. The methods block.
 pub trait RemoteParking: Send + Sync {
-    /// Runs a command on one page of keys. The report's `next` need not be a key.
+    /// Runs a command on one page of keys. The report's `next` need not be a key. `plan` is that of the page's dry run.
     fn page(
         &self,
         command: &Command,
         destination: Option<&str>,
         unit: SkipUnit,
+        plan: Option<&str>,
     ) -> Result<DetailedReport, CommandError>;
 
     /// Returns the newest audit records.
@@ -153,6 +155,11 @@ pub trait WorkerLocator: Args + Sync {
 
     /// Returns the names of the configured destinations, or `None` if they cannot be read.
     fn destination_names(&self) -> Option<Vec<String>>;
+
+    /// Returns the routes with which the workers would retry events, if the configuration has them.
+    fn retry_rules(&self) -> Option<TenantRules> {
+        None
+    }
 
     /// Is called after a command has changed these parked keys.
     fn record(&self, _command: &Command, _keys: &[Row], _err: &mut dyn std::io::Write) {}

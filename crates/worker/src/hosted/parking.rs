@@ -12,6 +12,7 @@ use hookgate_delivery::history::WorkerHistory;
 use hookgate_delivery::parking::backlog::parked::ParkedScope;
 use hookgate_delivery::parking::backlog::settings::BacklogSettings;
 use hookgate_delivery::parking::backlog::store::BacklogStore;
+use hookgate_delivery::parking::command::rerouting::TenantRules;
 use hookgate_delivery::parking::command::{
     Audit, Command, DetailedReport, KeyFilter, RelatedStores, SkipUnit, scope_of,
 };
@@ -28,7 +29,12 @@ use crate::assembly::instance::WorkerInstance;
 
 /// A parking store, whose worker may be in this process.
 #[derive(Clone)]
-pub struct ParkingHandle(Arc<AnyParking>, Option<Arc<KeptBodies>>);
+pub struct ParkingHandle {
+    parking: Arc<AnyParking>,
+    kept: Option<Arc<KeptBodies>>,
+    /// The routes that the dry run of a retry applies. Without them, it does not look for events that are dropped or moved.
+    pub rules: Option<TenantRules>,
+}
 
 /// The state of a destination that all workers share. Times are milliseconds since the Unix epoch.
 #[derive(Default)]
@@ -44,38 +50,51 @@ pub struct StoredDestination {
 }
 
 impl ParkingHandle {
+    fn new(parking: AnyParking) -> Self {
+        Self {
+            parking: parking.into(),
+            kept: None,
+            rules: None,
+        }
+    }
+
     /// Opens a store that several processes can share. Returns `None` for a file, which only its worker can open.
     pub async fn open(settings: &ParkingSettings, aws_proxy: Option<Proxy>) -> Option<Self> {
         if settings.directory().is_some() {
             return None;
         }
-        Some(Self(
-            AnyParking::open(settings, aws_proxy).await.ok()?.into(),
-            None,
-        ))
+        AnyParking::open(settings, aws_proxy)
+            .await
+            .ok()
+            .map(Self::new)
     }
 
     /// Uses the store of a worker in this process.
     pub fn from_worker(worker: &WorkerInstance) -> Self {
-        Self(Arc::clone(&worker.work.parking), worker.work.kept_bodies())
+        Self {
+            parking: Arc::clone(&worker.work.parking),
+            kept: worker.work.kept_bodies(),
+            rules: None,
+        }
     }
 
     /// Returns the store itself.
     pub fn store(&self) -> Arc<dyn BacklogStore> {
-        self.0.backlog_store()
+        self.parking.backlog_store()
     }
 
     fn related_stores(&self, history: Recorder) -> RelatedStores {
         RelatedStores {
             history: WorkerHistory(Arc::new(history)),
-            kept: self.1.clone(),
+            kept: self.kept.clone(),
+            rules: self.rules.clone(),
         }
     }
 
     /// Returns the number of waiting events by tenant. An event counts once for each of its destinations.
     pub async fn backlog_counts(&self) -> Result<HashMap<String, u64>, ParkingError> {
         let mut events_by_tenant = HashMap::new();
-        for ((_, tenant), events) in self.0.backlog_store().overview().await?.totals {
+        for ((_, tenant), events) in self.parking.backlog_store().overview().await?.totals {
             *events_by_tenant.entry(tenant).or_default() += events;
         }
         Ok(events_by_tenant)
@@ -86,7 +105,7 @@ impl ParkingHandle {
         &self,
         tenant: &str,
     ) -> Result<BTreeMap<String, u64>, ParkingError> {
-        let totals = self.0.backlog_store().overview().await?.totals;
+        let totals = self.parking.backlog_store().overview().await?.totals;
         let matching_totals = totals.into_iter().filter(|((_, owner), _)| owner == tenant);
         Ok(matching_totals
             .map(|((name, _), events)| (name, events))
@@ -101,7 +120,7 @@ impl ParkingHandle {
         source: &str,
         is_rejecting: bool,
     ) -> Result<bool, ParkingError> {
-        report_source(&*self.0.backlog_store(), tenant, source, is_rejecting).await
+        report_source(&*self.parking.backlog_store(), tenant, source, is_rejecting).await
     }
 
     /// Adds a gateway's observation of a source with `expect_every`. Returns `None` if the call is to be repeated.
@@ -110,31 +129,31 @@ impl ParkingHandle {
         source: (&str, &str),
         observed: Observation,
     ) -> Result<Option<SourceActivity>, ParkingError> {
-        silence::record_activity(&*self.0.backlog_store(), source, observed).await
+        silence::record_activity(&*self.parking.backlog_store(), source, observed).await
     }
 
     /// Removes the recorded activity of the source `TENANT/SOURCE`.
     pub async fn forget_activity(&self, source: &str) -> Result<(), ParkingError> {
-        silence::forget_activity(&*self.0.backlog_store(), source).await
+        silence::forget_activity(&*self.parking.backlog_store(), source).await
     }
 
     /// Returns the sources whose activity is recorded, as `TENANT/SOURCE`.
     pub async fn watched_sources(&self) -> Result<Vec<String>, ParkingError> {
-        silence::watched_sources(&*self.0.backlog_store()).await
+        silence::watched_sources(&*self.parking.backlog_store()).await
     }
 
     /// Returns a destination's pause and backlog.
     pub async fn destination(&self, name: &str) -> Result<StoredDestination, ParkingError> {
         let mut stored = self.destinations().await?.remove(name).unwrap_or_default();
         if !stored.events_by_tenant.is_empty() {
-            stored.oldest = self.0.backlog_store().oldest(name).await?;
+            stored.oldest = self.parking.backlog_store().oldest(name).await?;
         }
         Ok(stored)
     }
 
     /// Returns the destinations that are paused or have a backlog, without the times of their oldest events.
     pub async fn destinations(&self) -> Result<BTreeMap<String, StoredDestination>, ParkingError> {
-        let overview = self.0.backlog_store().overview().await?;
+        let overview = self.parking.backlog_store().overview().await?;
         let settings = BacklogSettings::of(&overview)?;
         let mut destinations = BTreeMap::<String, StoredDestination>::new();
         for name in settings.recorded_names() {
@@ -163,17 +182,17 @@ impl ParkingHandle {
     ) -> Result<DetailedReport, ParkingError> {
         let related_stores = self.related_stores(history);
         let scope = scope_of(destination);
-        Box::pin(command.page_in(&*self.0, scope, unit, &related_stores, wall_ms())).await
+        Box::pin(command.page_in(&*self.parking, scope, unit, &related_stores, wall_ms())).await
     }
 
     /// Returns the newest changes to parked keys.
     pub async fn audit(&self, limit: usize) -> Result<Vec<Audit>, ParkingError> {
-        self.0.audit(limit).await
+        self.parking.audit(limit).await
     }
 
     /// Returns whether a tenant has waiting events or a paused destination.
     pub async fn has_backlog_or_pause(&self, tenant: &str) -> Result<bool, ParkingError> {
-        let overview = self.0.backlog_store().overview().await?;
+        let overview = self.parking.backlog_store().overview().await?;
         let mut totals = overview.totals.iter();
         Ok(
             totals.any(|((_, owner), events)| owner == tenant && *events > 0)
@@ -189,12 +208,12 @@ impl ParkingHandle {
 
     /// Pauses a destination so that its tenant cannot resume it.
     pub async fn pause_as_operator(&self, name: &str) -> Result<(), ParkingError> {
-        BacklogSettings::pause_as_operator(&*self.0.backlog_store(), name, wall_ms()).await
+        BacklogSettings::pause_as_operator(&*self.parking.backlog_store(), name, wall_ms()).await
     }
 
     /// Pauses or resumes a destination. Workers notice that when they next read the store.
     pub async fn set_paused(&self, name: &str, is_paused: bool) -> Result<(), ParkingError> {
-        let store = self.0.backlog_store();
+        let store = self.parking.backlog_store();
         let mut settings = BacklogSettings::read(&*store).await?;
         settings
             .set_paused(&*store, name, is_paused, wall_ms())
@@ -237,9 +256,14 @@ impl ParkingHandle {
                 prefix,
                 destinations,
             };
-            let page =
-                Box::pin(page_command.page_in(&*self.0, scope, unit, &related_stores, wall_ms()))
-                    .await?;
+            let page = Box::pin(page_command.page_in(
+                &*self.parking,
+                scope,
+                unit,
+                &related_stores,
+                wall_ms(),
+            ))
+            .await?;
             full_report.extend(page);
             if full_report.report.next.is_some() {
                 break;
@@ -253,6 +277,11 @@ impl ParkingHandle {
 }
 
 impl WorkerInstance {
+    /// Returns the current routes, for [`ParkingHandle::rules`].
+    pub fn retry_rules(&self) -> TenantRules {
+        self.work.routing.retry_rules()
+    }
+
     /// Returns an upper bound on the number of destinations of any one event of a tenant.
     pub fn fan_out(&self, tenant: &str) -> usize {
         self.work.routing.load().fan_out(tenant)

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::sync::OnceLock;
 use std::time::Duration;
 
-use hookgate_control::WARNINGS_HEADER;
+use hookgate_control::{PLAN_HEADER, WARNINGS_HEADER};
 use hookgate_listeners::client::{ListenerKind, send_to};
 use hookgate_message::escape;
 use hookgate_net::address::connectable;
@@ -14,6 +14,7 @@ use hookgate_process::admin::AdminToken;
 use hookgate_settings::api::read_token;
 use hookgate_settings::secret::{Environment, ProcessEnvironment, SecretRef};
 use hookgate_settings::tls::TlsListener;
+use hookgate_worker::hosted::commands::{PLAN_CHANGED, PlanArgs};
 use http::{HeaderName, HeaderValue, Method, Request, header};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::de::DeserializeOwned;
@@ -73,6 +74,8 @@ pub(in crate::cli) struct ApiClient {
 pub(in crate::cli) struct ApiResponse {
     pub body: Value,
     pub etag: Option<HeaderValue>,
+    /// The id of the change's plan.
+    pub plan: Option<String>,
 }
 
 fn load_token(reference: &SecretRef, environment: &impl Environment) -> Result<AdminToken> {
@@ -103,6 +106,12 @@ pub(in crate::cli) fn with_query<'a>(
         |(name, value): (&str, Option<String>)| Some(format!("{name}={}", percent_encode(&value?)));
     let pairs: Vec<_> = parameters.into_iter().filter_map(pair).collect();
     format!("{path}?{}", pairs.join("&"))
+}
+
+/// Appends `--dry-run` or `--plan` to a path.
+pub(in crate::cli) fn with_plan(path: &str, options: &PlanArgs) -> String {
+    let dry_run = options.dry_run.then(|| "true".into());
+    with_query(path, [("dry_run", dry_run), ("plan", options.plan.clone())])
 }
 
 /// Converts a response's body.
@@ -264,6 +273,9 @@ impl ApiAddress {
 /// Describes an error response, with each of its fields and hints.
 pub(super) fn describe_problem(problem: &Value) -> Option<String> {
     let line = |field: Option<&str>, message: &Value, hint: &Value| {
+        if field == Some("plan") {
+            return Some(PLAN_CHANGED.to_owned());
+        }
         // The user has not set the preconditions.
         let field = field.filter(|field| !field.starts_with("If-"));
         let field = field.map(|field| format!("{field}: ")).unwrap_or_default();
@@ -345,6 +357,8 @@ impl ApiClient {
             Some(body) if response.status.is_success() => Ok(ApiResponse {
                 body,
                 etag: response.headers.get(header::ETAG).cloned(),
+                plan: (response.headers.get(PLAN_HEADER))
+                    .and_then(|id| Some(escape::line(id.to_str().ok()?))),
             }),
             body => Err(AdminClientError::Api(
                 response.status,
@@ -410,6 +424,25 @@ impl ApiClient {
                 None => return Ok(json!({ "items": items })),
             }
         }
+    }
+
+    /// Like [`Self::print`], for a change. Adds its warnings, and the plan of a dry run.
+    pub fn print_change(
+        &self,
+        ApiResponse { mut body, plan, .. }: ApiResponse,
+        options: &PlanArgs,
+        (out, err): (&mut dyn Write, &mut dyn Write),
+        as_text: impl FnOnce(&Value, &mut dyn Write) -> std::io::Result<()>,
+    ) -> Result<()> {
+        if let Some(id) = plan.as_deref().filter(|_| options.dry_run) {
+            body["plan"] = id.into();
+        }
+        self.print(&body, out, |out| {
+            as_text(&body, out)?;
+            super::print_warnings(&body, err)?;
+            options.print_hint(plan.as_deref(), err);
+            Ok(())
+        })
     }
 
     /// Prints a response as JSON, or else with `as_text`.

@@ -3,10 +3,11 @@
 use std::io::Write;
 
 use clap::Subcommand;
+use hookgate_worker::hosted::commands::PlanArgs;
 use http::{HeaderValue, Method, header};
 use serde_json::{Value, json};
 
-use super::client::ApiClient;
+use super::client::{ApiClient, ApiResponse, with_plan};
 use super::recover::RecoverArgs;
 use super::settings::{SettingsArgs, read_secret};
 use super::{ApiArgs, ApiCommand, ObjectName, parse_name, print};
@@ -71,7 +72,12 @@ pub enum ObjectCommand {
     /// Change the given settings of an object, and keep the others
     Update(ObjectChange),
     /// Delete an object
-    Delete(NamedObject),
+    Delete {
+        #[command(flatten)]
+        named: NamedObject,
+        #[command(flatten)]
+        plan: PlanArgs,
+    },
 }
 
 /// The arguments of a command for one object.
@@ -145,14 +151,12 @@ pub(super) fn update(
     path: &str,
     schema: &str,
     change: &SettingsArgs,
-) -> Result<Value, AdminClientError> {
+) -> Result<ApiResponse, AdminClientError> {
     let mut current_object = client.send(Method::GET, path, None, &Value::Null)?;
     let settings = change.apply(schema, current_object.body["settings"].take())?;
-    let target = format!("{path}{}", change.query());
+    let target = with_plan(path, &change.plan);
     let precondition = current_object.etag.map(|etag| (header::IF_MATCH, etag));
-    Ok(client
-        .send(Method::PUT, &target, precondition, &settings)?
-        .body)
+    client.send(Method::PUT, &target, precondition, &settings)
 }
 
 /// Creates the object at `path`, unless it exists.
@@ -160,11 +164,9 @@ pub(super) fn create(
     client: &ApiClient,
     path: &str,
     settings: &Value,
-) -> Result<Value, AdminClientError> {
+) -> Result<ApiResponse, AdminClientError> {
     let precondition = (header::IF_NONE_MATCH, HeaderValue::from_static("*"));
-    Ok(client
-        .send(Method::PUT, path, Some(precondition), settings)?
-        .body)
+    client.send(Method::PUT, path, Some(precondition), settings)
 }
 
 impl ObjectKind {
@@ -208,35 +210,36 @@ impl ObjectKind {
 impl ApiCommand for (&ObjectCommand, ObjectKind) {
     fn call(&self, out: &mut dyn Write, err: &mut dyn Write) -> Result<(), AdminClientError> {
         let (command, ObjectKind { noun, schema, .. }) = *self;
-        let (NamedObject { object, api }, is_dry_run) = match command {
-            ObjectCommand::Show(named) | ObjectCommand::Delete(named) => (named, false),
+        let (NamedObject { object, api }, plan) = match command {
+            ObjectCommand::Show(named) => (named, &PlanArgs::default()),
+            ObjectCommand::Delete { named, plan } => (named, plan),
             ObjectCommand::Create(change) | ObjectCommand::Update(change) => {
-                (&change.named, change.settings.dry_run)
+                (&change.named, &change.settings.plan)
             }
         };
         let client = api.connect()?;
         let path = object.path(&format!("{noun}s"));
-        let (body, verb) = match command {
-            ObjectCommand::Show(_) => (client.get(&path)?, None),
-            ObjectCommand::Create(ObjectChange { settings, .. }) => {
-                let target = format!("{path}{}", settings.query());
-                (
-                    create(&client, &target, &settings.apply(schema, json!({}))?)?,
-                    Some("created"),
-                )
-            }
+        let target = with_plan(&path, plan);
+        let (response, verb) = match command {
+            ObjectCommand::Show(_) => (client.send(Method::GET, &path, None, &Value::Null)?, None),
+            ObjectCommand::Create(ObjectChange { settings, .. }) => (
+                create(&client, &target, &settings.apply(schema, json!({}))?)?,
+                Some("created"),
+            ),
             ObjectCommand::Update(change) => (
                 update(&client, &path, schema, &change.settings)?,
                 Some("updated"),
             ),
-            ObjectCommand::Delete(_) => (
-                client.call(Method::DELETE, &path, &Value::Null)?,
+            ObjectCommand::Delete { .. } => (
+                client.send(Method::DELETE, &target, None, &Value::Null)?,
                 Some("deleted"),
             ),
         };
-        client.print(&body, out, |out| {
+        client.print_change(response, plan, (out, err), |body, out| {
             match verb {
-                Some(verb) if is_dry_run => writeln!(out, "would have {verb} the {noun} {object}")?,
+                Some(verb) if plan.dry_run => {
+                    writeln!(out, "would have {verb} the {noun} {object}")?;
+                }
                 Some(verb) => writeln!(out, "{verb} the {noun} {object}")?,
                 None => print::print_fields("", &body["settings"], out)?,
             }
@@ -247,7 +250,7 @@ impl ApiCommand for (&ObjectCommand, ObjectKind) {
                     print::display_value(url)
                 )?;
             }
-            print::print_warnings(&body, err)
+            Ok(())
         })
     }
 }

@@ -8,6 +8,7 @@ use hookgate_config::problem::{io_reason, nearest_name_hint};
 use hookgate_message::escape;
 use hookgate_plugin_host::file::json_text;
 use hookgate_settings::secret::{ProcessEnvironment, SecretRef};
+use hookgate_worker::hosted::commands::PlanArgs;
 use serde_json::{Map, Value};
 
 use crate::cli::admin_client::AdminClientError;
@@ -25,9 +26,8 @@ pub struct SettingsArgs {
     /// A file with all settings as JSON, or - for standard input. KEY=VALUE arguments then change those
     #[arg(long, value_name = "FILE")]
     file: Option<PathBuf>,
-    /// Only validate the change
-    #[arg(long)]
-    pub dry_run: bool,
+    #[command(flatten)]
+    pub plan: PlanArgs,
 }
 
 /// Reads a secret on this machine. The error does not quote `text`, which may be the secret itself.
@@ -188,11 +188,6 @@ impl SettingsArgs {
         self.pairs.is_empty() && self.file.is_none()
     }
 
-    /// Returns the query of the request.
-    pub(super) fn query(&self) -> &'static str {
-        if self.dry_run { "?dry_run=true" } else { "" }
-    }
-
     /// Returns the settings after the change. `schema` is the name of their schema.
     pub(super) fn apply(&self, schema: &str, current: Value) -> Result<Value, AdminClientError> {
         let setting_error = |location: &str, message| {
@@ -246,7 +241,7 @@ mod tests {
         let arguments = SettingsArgs {
             pairs: pairs.iter().map(ToString::to_string).collect(),
             file: None,
-            dry_run: false,
+            plan: PlanArgs::default(),
         };
         arguments
             .apply(schema, current)

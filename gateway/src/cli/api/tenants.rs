@@ -11,13 +11,14 @@ mod secrets;
 use std::io::Write;
 
 use clap::Subcommand;
+use hookgate_worker::hosted::commands::PlanArgs;
 use http::{HeaderValue, Method, header};
 use serde_json::{Value, json};
 
 use super::objects::{NamedTenant, create, update};
 use super::settings::SettingsArgs;
 use super::tenant_queue::QueueArgs;
-use super::{ApiArgs, ApiCommand, print};
+use super::{ApiArgs, ApiCommand, print, with_plan};
 use crate::cli::admin_client::AdminClientError;
 
 /// The subcommands of `tenants`.
@@ -49,7 +50,12 @@ pub enum TenantsCommand {
     /// Keep accepting a tenant's events, but stop delivering them
     Pause(NamedTenant),
     /// Respond to a tenant's deliveries with 404, stop delivering its events, and reject its tokens
-    Disable(NamedTenant),
+    Disable {
+        #[command(flatten)]
+        named: NamedTenant,
+        #[command(flatten)]
+        plan: PlanArgs,
+    },
     /// Make a paused or disabled tenant active again
     Resume(NamedTenant),
     /// Delete a tenant with its settings, secrets, tokens, events and history. This cannot be undone
@@ -57,8 +63,10 @@ pub enum TenantsCommand {
         #[command(flatten)]
         named: NamedTenant,
         /// Confirm the deletion
-        #[arg(long, required = true)]
+        #[arg(long, required_unless_present_any = ["dry_run", "plan"])]
         yes: bool,
+        #[command(flatten)]
+        plan: PlanArgs,
     },
     /// Print a tenant's own limits, or change them
     Limits {
@@ -85,17 +93,19 @@ pub enum TenantsCommand {
 fn update_tenant(
     named: &NamedTenant,
     settings: &Value,
-    out: &mut dyn Write,
+    plan: &PlanArgs,
+    output: (&mut dyn Write, &mut dyn Write),
 ) -> Result<(), AdminClientError> {
     let client = named.api.connect()?;
     let path = format!("tenants/{}", named.tenant);
     // A misspelled name must not create a tenant.
     client.get(&path)?;
     let must_exist_header = (header::IF_MATCH, HeaderValue::from_static("*"));
-    let body = client
-        .send(Method::PUT, &path, Some(must_exist_header), settings)?
-        .body;
-    client.print(&body, out, |out| print_state(&body, out))
+    let target = with_plan(&path, plan);
+    let response = client.send(Method::PUT, &target, Some(must_exist_header), settings)?;
+    client.print_change(response, plan, output, |body, out| {
+        print_state(body, plan, out)
+    })
 }
 
 /// Omits the fields that are not set, because a gateway of an earlier release rejects them.
@@ -110,37 +120,49 @@ fn new_settings(inherit: bool, display_name: Option<&str>) -> Value {
     settings
 }
 
-fn print_state(tenant: &Value, out: &mut dyn Write) -> std::io::Result<()> {
+fn print_state(tenant: &Value, plan: &PlanArgs, out: &mut dyn Write) -> std::io::Result<()> {
     writeln!(
         out,
-        "{}  {}",
+        "{}  {}{}",
         print::display_value(&tenant["name"]),
+        if plan.dry_run { "would be " } else { "" },
         print::display_value(&tenant["state"])
     )
 }
 
-fn show_or_set_limits(
+/// Reads the settings at a path below the tenant, or changes them. `describe_defaults` returns the last line.
+fn show_or_set(
     named: &NamedTenant,
+    (name, schema): (&str, &str),
     settings: &SettingsArgs,
-    out: &mut dyn Write,
-    err: &mut dyn Write,
+    output: (&mut dyn Write, &mut dyn Write),
+    describe_defaults: impl FnOnce(&Value) -> String,
 ) -> Result<(), AdminClientError> {
     let client = named.api.connect()?;
-    let path = format!("tenants/{}/limits", named.tenant);
-    let body = if settings.is_empty() {
-        client.get(&path)?
+    let path = format!("tenants/{}/{name}", named.tenant);
+    let response = if settings.is_empty() {
+        client.send(Method::GET, &path, None, &Value::Null)?
     } else {
-        update(&client, &path, "Limits", settings)?
+        update(&client, &path, schema, settings)?
     };
-    client.print(&body, out, |out| {
+    client.print_change(response, &settings.plan, output, |body, out| {
         print::print_fields("", &body["settings"], out)?;
-        let verb = if settings.dry_run {
-            "would come"
-        } else {
-            "come"
-        };
-        writeln!(out, "any other limits {verb} from [limits]")?;
-        print::print_warnings(&body, err)
+        writeln!(out, "{}", describe_defaults(body))
+    })
+}
+
+fn list(api: &ApiArgs, out: &mut dyn Write) -> Result<(), AdminClientError> {
+    let client = api.connect()?;
+    let body = client.list("tenants", None)?;
+    let columns = [
+        ("NAME", "/name"),
+        ("STATE", "/state"),
+        ("MANAGED BY", "/managed_by"),
+        ("UPDATED", "/updated_at"),
+        ("DISPLAY NAME", "/display_name"),
+    ];
+    client.print(&body, out, |out| {
+        print::print_list(&body, "tenant", columns, out)
     })
 }
 
@@ -152,21 +174,9 @@ impl ApiCommand for TenantsCommand {
                 .connect()
                 .map(|client| (client, format!("tenants/{}", named.tenant)))
         };
+        let no_plan = &PlanArgs::default();
         match self {
-            Self::List(api) => {
-                let client = api.connect()?;
-                let body = client.list("tenants", None)?;
-                let columns = [
-                    ("NAME", "/name"),
-                    ("STATE", "/state"),
-                    ("MANAGED BY", "/managed_by"),
-                    ("UPDATED", "/updated_at"),
-                    ("DISPLAY NAME", "/display_name"),
-                ];
-                client.print(&body, out, |out| {
-                    print::print_list(&body, "tenant", columns, out)
-                })
-            }
+            Self::List(api) => list(api, out),
             Self::Show(named) => {
                 let (client, path) = client_and_path(named)?;
                 let body = client.get(&path)?;
@@ -179,46 +189,58 @@ impl ApiCommand for TenantsCommand {
             } => {
                 let (client, path) = client_and_path(named)?;
                 let settings = new_settings(*inherit, display_name.as_deref());
-                let body = create(&client, &path, &settings)?;
-                client.print(&body, out, |out| print_state(&body, out))
+                let body = create(&client, &path, &settings)?.body;
+                client.print(&body, out, |out| print_state(&body, no_plan, out))
             }
             Self::Update {
                 named,
                 display_name,
-            } => update_tenant(named, &json!({ "display_name": display_name }), out),
-            Self::Pause(named) => update_tenant(named, &json!({ "state": "paused" }), out),
-            Self::Disable(named) => update_tenant(named, &json!({ "state": "disabled" }), out),
-            Self::Resume(named) => update_tenant(named, &json!({ "state": "active" }), out),
-            Self::Delete { named, .. } => {
+            } => update_tenant(
+                named,
+                &json!({ "display_name": display_name }),
+                no_plan,
+                (out, err),
+            ),
+            Self::Pause(named) => {
+                update_tenant(named, &json!({ "state": "paused" }), no_plan, (out, err))
+            }
+            Self::Disable { named, plan } => {
+                update_tenant(named, &json!({ "state": "disabled" }), plan, (out, err))
+            }
+            Self::Resume(named) => {
+                update_tenant(named, &json!({ "state": "active" }), no_plan, (out, err))
+            }
+            Self::Delete { named, plan, .. } => {
                 let (client, path) = client_and_path(named)?;
-                let body = client.call(Method::DELETE, &path, &Value::Null)?;
-                client.print(&body, out, |out| {
-                    print_state(&body, out)?;
-                    print::print_warnings(&body, err)
+                let response =
+                    client.send(Method::DELETE, &with_plan(&path, plan), None, &Value::Null)?;
+                client.print_change(response, plan, (out, err), |body, out| {
+                    print_state(body, plan, out)
                 })
             }
-            Self::Routing { named, settings } => {
-                let (client, path) = client_and_path(named)?;
-                let path = format!("{path}/routing");
-                let body = if settings.is_empty() {
-                    client.get(&path)?
-                } else {
-                    update(&client, &path, "RoutingSettings", settings)?
-                };
-                client.print(&body, out, |out| {
-                    print::print_fields("", &body["settings"], out)?;
-                    writeln!(
-                        out,
-                        "the default of unmatched is {}",
-                        print::display_value(&body["defaults"]["unmatched"])
-                    )?;
-                    print::print_warnings(&body, err)
-                })
-            }
+            Self::Routing { named, settings } => show_or_set(
+                named,
+                ("routing", "RoutingSettings"),
+                settings,
+                (out, err),
+                |body| {
+                    let default = print::display_value(&body["defaults"]["unmatched"]);
+                    format!("the default of unmatched is {default}")
+                },
+            ),
             Self::Queue(arguments) => arguments.call(out, err),
             Self::Export(arguments) => arguments.call(out, err),
             Self::Apply(arguments) => arguments.call(out, err),
-            Self::Limits { named, settings } => show_or_set_limits(named, settings, out, err),
+            Self::Limits { named, settings } => {
+                let verb = if settings.plan.dry_run {
+                    "would come"
+                } else {
+                    "come"
+                };
+                show_or_set(named, ("limits", "Limits"), settings, (out, err), |_| {
+                    format!("any other limits {verb} from [limits]")
+                })
+            }
         }
     }
 }

@@ -5,6 +5,7 @@ use std::io::Write;
 use hookgate_control::CommandRecord;
 use hookgate_history::Filter;
 use hookgate_message::escape;
+use hookgate_worker::hosted::commands::{PlanArgs, plan_id};
 
 use super::access::History;
 use super::progress::Progress;
@@ -26,10 +27,9 @@ pub struct EraseCommand {
     /// Erase all events, duplicates and rejections of the tenant
     #[arg(long, requires = "tenant", conflicts_with = "source")]
     all: bool,
-    /// Count the events without erasing them
-    #[arg(long)]
-    dry_run: bool,
-    /// Print one JSON object with `erased` and `dry_run`
+    #[command(flatten)]
+    plan: PlanArgs,
+    /// Print one JSON object with `erased`, `dry_run` and `plan`
     #[arg(long)]
     json: bool,
 }
@@ -68,11 +68,20 @@ impl EraseCommand {
             Some(id) => self.source_of(&mut history, id, err)?,
             None => self.within.filter(),
         };
-        if !self.dry_run {
-            let detail = match self.id.as_ref().zip(scope_filter.source.as_ref()) {
-                Some((id, source)) => format!("the event {id} of {source}"),
-                None => "all events".into(),
-            };
+        let detail = match self.id.as_ref().zip(scope_filter.source.as_ref()) {
+            Some((id, source)) => format!("the event {id} of {source}"),
+            None => "all events".into(),
+        };
+        let plan_for = |count: u64| {
+            let effect =
+                (count > 0).then(|| format!("{:?}, {detail}: {count}", scope_filter.tenant));
+            plan_id(effect.as_slice())
+        };
+        if self.plan.plan.is_some() {
+            let count = history.erase(self.id.as_deref(), &scope_filter, true, drop)?;
+            (self.plan.check(&plan_for(count))).map_err(AdminClientError::other)?;
+        }
+        if !self.plan.dry_run {
             let record = CommandRecord {
                 who: &history.operator(None)?,
                 action: "erase",
@@ -89,16 +98,16 @@ impl EraseCommand {
         let erased = history.erase(
             self.id.as_deref(),
             &scope_filter,
-            self.dry_run,
+            self.plan.dry_run,
             show_progress,
         )?;
         if self.json {
             return Ok(write_json(
-                &serde_json::json!({ "erased": erased, "dry_run": self.dry_run }),
+                &serde_json::json!({ "erased": erased, "dry_run": self.plan.dry_run, "plan": plan_for(erased) }),
                 out,
             )?);
         }
-        let verb = if self.dry_run {
+        let verb = if self.plan.dry_run {
             "would erase"
         } else {
             "erased"
@@ -110,10 +119,12 @@ impl EraseCommand {
             Some(source) if source.contains('_') => format!(" of {tenant}"),
             Some(_) => String::new(),
         };
-        Ok(writeln!(
+        writeln!(
             out,
             "{verb} {}{tenant_suffix}",
             count_with_noun(erased, "event")
-        )?)
+        )?;
+        self.plan.print_hint(Some(&plan_for(erased)), err);
+        Ok(())
     }
 }

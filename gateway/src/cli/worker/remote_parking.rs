@@ -6,12 +6,12 @@ use hookgate_delivery::parking::command::{
     Audit, Command, CommandKind, DetailedReport, Report, Row, SkipUnit, SkippedPart,
 };
 use hookgate_delivery::parking::{KeyState, ParkedEvent};
-use hookgate_worker::hosted::commands::{CommandError, RemoteParking, operator};
+use hookgate_worker::hosted::commands::{CommandError, PlanArgs, RemoteParking, operator};
 use http::Method;
 use serde_json::{Value, json};
 
 use crate::cli::admin_client::{AdminClientError, Result};
-use crate::cli::api::{ApiClient, WHO_NOT_SUPPORTED, parse, with_query};
+use crate::cli::api::{ApiClient, WHO_NOT_SUPPORTED, parse, with_plan, with_query};
 use crate::cli::times::format_time;
 use crate::cli::{EXIT_CONFIG, EXIT_FAILED};
 
@@ -56,6 +56,7 @@ fn to_row(key: ParkedKey) -> Row {
         attempts: first_event.attempts,
         all: Vec::new(),
         parked_at: key.destinations,
+        rerouting: key.rerouting.and_then(|found| parse(json!(found)).ok()),
         subject: key.subject,
     }
 }
@@ -153,7 +154,8 @@ impl ApiParking {
         command: &Command,
         destination: Option<&str>,
         unit: SkipUnit,
-    ) -> Result<ParkedPage> {
+        plan: Option<&str>,
+    ) -> Result<(ParkedPage, Option<String>)> {
         if command.who != operator(None) {
             return Err(AdminClientError::other(WHO_NOT_SUPPORTED));
         }
@@ -172,8 +174,12 @@ impl ApiParking {
             "rate"
         };
         body[rate] = command.rate.into();
-        let path = format!("{path}?dry_run={}", command.dry_run);
-        parse(self.0.call(Method::POST, &path, &body)?)
+        let options = PlanArgs {
+            dry_run: command.dry_run,
+            plan: plan.map(str::to_owned),
+        };
+        let response = (self.0).send(Method::POST, &with_plan(&path, &options), None, &body)?;
+        Ok((parse(response.body)?, response.plan))
     }
 
     fn report(
@@ -181,16 +187,16 @@ impl ApiParking {
         command: &Command,
         destination: Option<&str>,
         unit: SkipUnit,
+        plan: Option<&str>,
     ) -> Result<DetailedReport> {
-        let page = match command.what {
-            CommandKind::List | CommandKind::Show => self.list(command, destination),
-            CommandKind::Retry | CommandKind::Replay => {
-                self.apply_action("retry", command, destination, unit)
-            }
-            CommandKind::Stop => self.apply_action("stop", command, destination, unit),
-            CommandKind::Skip => self.apply_action("skip", command, destination, unit),
-            CommandKind::Drop => self.apply_action("drop", command, destination, unit),
-        }?;
+        let apply = |action| self.apply_action(action, command, destination, unit, plan);
+        let (page, plan) = match command.what {
+            CommandKind::List | CommandKind::Show => (self.list(command, destination)?, None),
+            CommandKind::Retry | CommandKind::Replay => apply("retry")?,
+            CommandKind::Stop => apply("stop")?,
+            CommandKind::Skip => apply("skip")?,
+            CommandKind::Drop => apply("drop")?,
+        };
         let skipped = page.items.iter().flat_map(skipped_parts).collect();
         let mut keys: Vec<_> = page.items.into_iter().map(to_row).collect();
         if command.what == CommandKind::Show {
@@ -204,7 +210,11 @@ impl ApiParking {
             next: page.next,
             spared: page.spared.into_iter().map(to_row).collect(),
         };
-        Ok(DetailedReport { report, skipped })
+        Ok(DetailedReport {
+            report,
+            skipped,
+            plan,
+        })
     }
 }
 
@@ -214,8 +224,9 @@ impl RemoteParking for ApiParking {
         command: &Command,
         destination: Option<&str>,
         unit: SkipUnit,
+        plan: Option<&str>,
     ) -> Result<DetailedReport, CommandError> {
-        self.report(command, destination, unit)
+        self.report(command, destination, unit, plan)
             .map_err(command_error)
     }
 

@@ -14,12 +14,14 @@ mod masking;
 mod operations;
 mod pending_replays;
 mod permissions;
+mod planned_commands;
 mod plans;
 mod plugins;
 mod queues;
 mod rates;
 mod recover;
 mod remote_commands;
+mod retry_plans;
 mod route_preview;
 mod schema;
 mod search;
@@ -54,6 +56,13 @@ fn site_with(sections: &str) -> SingleSite {
 /// Returns the keys that put the control store in PostgreSQL.
 fn shared_store_config(url: &str) -> String {
     format!("database = 'main'\n[databases.main]\nurl = '{url}'\n")
+}
+
+/// Returns the keys that put all stores in PostgreSQL.
+fn fleet_config(url: &str) -> String {
+    let tables = ["store", "queue"]
+        .map(|table| format!("[{table}]\nkind = 'postgres'\ndatabase = 'main'\n"));
+    shared_store_config(url) + &tables.concat() + "[parking]\ndatabase = 'main'\n"
 }
 
 /// Returns the sections that send all events to the global destination `archive`.
@@ -103,6 +112,26 @@ impl Client {
             200,
         )
         .await;
+    }
+
+    /// Waits until the first page of a tenant's parked keys has this many events, and no key is being retried.
+    async fn until_parked(self, tenant: &str, events: u64) {
+        until(&format!("{events} events are parked"), async || {
+            let page = self.get(&format!("tenants/{tenant}/parked")).await;
+            let keys = page["items"].as_array().unwrap();
+            keys.iter().all(|key| key["retrying"] == false)
+                && keys
+                    .iter()
+                    .filter_map(|key| key["count"].as_u64())
+                    .sum::<u64>()
+                    == events
+        })
+        .await;
+    }
+
+    /// Returns the options with which a command uses this API.
+    fn as_options(self) -> String {
+        format!("--api http://{} --token file:admin.key", self.0)
     }
 
     /// Creates a tenant whose source `orders` is routed to its destination `app`.

@@ -70,7 +70,7 @@ impl Planner<'_> {
     }
 
     /// The events of a paused tenant have not been routed yet.
-    fn held_events(&self, counts: Option<&BTreeMap<String, u64>>, plan: &mut Plan) {
+    pub(super) fn held_events(&self, counts: Option<&BTreeMap<String, u64>>, plan: &mut Plan) {
         let name = held_backlog(self.tenant);
         let count = counts.map_or(Count::Unknown, |counts| {
             Count::Exactly(counts.get(&name).copied().unwrap_or(0))

@@ -6,6 +6,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::clock::wall_ms;
 use crate::event::Event;
+use crate::parking::backlog::parked::ParkedParts;
+use crate::parking::backlog::record::EntryRoute;
 use crate::pattern::matches_pattern;
 
 /// Selects parked keys. A key must match all of the criteria that are set.
@@ -36,8 +38,8 @@ pub fn parse_time(text: &str) -> Result<u64, &'static str> {
 impl KeyFilter {
     /// A pattern that starts with a slash is for `ce-source` alone, which limits it to the tenant that it names. Any other
     /// `OWNER/SOURCE` also selects the keys of bound accounts.
-    pub(super) fn has_source(&self, event: &Event) -> bool {
-        let source = event.source().trim_start_matches('/');
+    pub(super) fn has_source(&self, source: &str) -> bool {
+        let source = source.trim_start_matches('/');
         self.source.as_deref().is_none_or(|wanted| {
             if wanted.starts_with('/') || !wanted.contains('/') {
                 matches_pattern(wanted.trim_start_matches('/'), source)
@@ -45,6 +47,17 @@ impl KeyFilter {
                 selector::matches(None, wanted, source)
             }
         })
+    }
+
+    /// Returns `false` if a key's records show that it has another source, which saves reading its first event.
+    pub(super) fn may_have_source(&self, parts: &ParkedParts) -> bool {
+        let may_match = |route: &EntryRoute| {
+            route.tenant.is_empty()
+                || self.has_source(&format!("{}/{}", route.tenant, route.source))
+        };
+        let mut records = parts.records.iter();
+        parts.for_all.is_some()
+            || records.any(|record| !record.lists_all_routes() || record.routes().any(may_match))
     }
 
     pub(super) fn has_kind(&self, event: &Event) -> bool {

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use hookgate_interfaces::history::StepKind;
 
 use super::Command;
+use super::rerouting::TenantRules;
 use crate::event::Event;
 use crate::history::WorkerHistory;
 use crate::parking::backlog::parked::RemovedEntries;
@@ -14,13 +15,15 @@ use crate::parking::items::forget_items;
 use crate::parking::kept::KeptBodies;
 use crate::parking::{ParkedEvent, Parking};
 
-/// The stores other than the parking store that a removal changes.
+/// The stores other than the parking store that a command reads or changes.
 #[derive(Default)]
 pub struct RelatedStores {
     /// The history in which removals are recorded.
     pub history: WorkerHistory,
     /// Only a worker has them. Other processes leave the bodies to a worker's search for orphans.
     pub kept: Option<Arc<KeptBodies>>,
+    /// The routes that the dry run of a retry applies, if they are known.
+    pub rules: Option<TenantRules>,
 }
 
 /// Returns the history's description of a removal.

@@ -1,12 +1,21 @@
 //! The result of a command on parked keys, in the form that `--json` prints.
 
+use data_encoding::HEXLOWER;
 use hookgate_message::attribute;
+use ring::digest::{SHA256, digest};
 use serde::{Deserialize, Serialize};
 
+use crate::event::Event;
 use crate::item::ItemPosition;
 use crate::parking::backlog::parked::ParkedParts;
 use crate::parking::change::CommandKind;
 use crate::parking::{Key, KeyState, ParkedEvent};
+
+/// Returns a short text that changes whenever `value` does.
+pub fn fingerprint(value: &impl Serialize) -> String {
+    let digest = digest(&SHA256, serde_json::json!(value).to_string().as_bytes());
+    HEXLOWER.encode(&digest.as_ref()[..12])
+}
 
 /// The keys that a command selected, in their state before the command ran.
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -47,6 +56,9 @@ pub struct DetailedReport {
     /// The parts that `skip` removed from events with a failed item. Any other selected key lost its whole first event.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub skipped: Vec<SkippedPart>,
+    /// Identifies the events that a dry run has found to be affected.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub plan: Option<String>,
 }
 
 impl DetailedReport {
@@ -100,8 +112,11 @@ pub struct Row {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub all: Vec<ParkedEvent>,
     /// The destinations for which the key is parked alone.
-    #[serde(skip)]
+    #[serde(default, rename = "destinations")]
     pub parked_at: Vec<String>,
+    /// In the dry run of a retry, the events that the current routes drop or move, if there are any.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rerouting: Option<Rerouting>,
     /// The first event's `ce-subject`, which is the percent-encoded ordering key.
     #[serde(skip)]
     pub subject: Option<String>,
@@ -129,8 +144,14 @@ impl Row {
                 .iter()
                 .map(|record| record.id.destination.clone()))
             .collect(),
+            rerouting: None,
             subject: event.attribute(attribute::SUBJECT).map(str::to_owned),
         }
+    }
+
+    /// Returns the name of the key's tenant.
+    pub fn tenant(&self) -> &str {
+        self.source.split('/').nth(1).unwrap_or_default()
     }
 
     /// Identifies the events of this key on which a command acts. It changes if the command would remove any others.
@@ -148,16 +169,64 @@ impl Row {
                     .as_deref()
                     .and_then(ItemPosition::parse_from_error);
                 let item = item.map(|item| item.number);
-                serde_json::json!([key, sequence, parked_at, self.destination, item]).to_string()
+                fingerprint(&(key, sequence, parked_at, &self.destination, item))
             }
-            CommandKind::Drop => {
-                serde_json::json!([key, sequence, parked_at, self.events]).to_string()
-            }
+            CommandKind::Drop => fingerprint(&(key, sequence, parked_at, self.events)),
             CommandKind::List
             | CommandKind::Show
             | CommandKind::Retry
             | CommandKind::Replay
             | CommandKind::Stop => key.clone(),
         }
+    }
+}
+
+/// The effect of the current routes on the events of a key that is retried.
+#[derive(Debug, Default, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Rerouting {
+    /// The events that are dropped or moved.
+    pub events: Vec<ReroutedEvents>,
+    /// The number of further events that may be.
+    pub unexamined: u64,
+}
+
+/// Events of one type that are dropped or moved together.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ReroutedEvents {
+    /// The type of the events.
+    #[serde(rename = "type")]
+    pub kind: String,
+    /// The destination that they leave, or `None` if they have never been routed.
+    pub from: Option<String>,
+    /// The destinations that get them instead, or `None` if they are dropped.
+    pub to: Option<Vec<String>>,
+    /// Their number.
+    pub count: u64,
+    /// The id of the first one.
+    pub first: String,
+}
+
+impl Rerouting {
+    pub(super) fn add(&mut self, event: &Event, from: Option<&str>, to: Vec<String>) {
+        let to = Some(to).filter(|names| !names.is_empty());
+        let is_same = |known: &&mut ReroutedEvents| {
+            known.kind == event.kind() && known.from.as_deref() == from && known.to == to
+        };
+        match self.events.iter_mut().find(is_same) {
+            Some(known) => known.count += 1,
+            None => self.events.push(ReroutedEvents {
+                kind: event.kind().to_owned(),
+                from: from.map(str::to_owned),
+                to,
+                count: 1,
+                first: event.id().to_owned(),
+            }),
+        }
+    }
+
+    /// Returns the number of events that are dropped.
+    pub fn dropped(&self) -> u64 {
+        let dropped = self.events.iter().filter(|events| events.to.is_none());
+        dropped.map(|events| events.count).sum()
     }
 }

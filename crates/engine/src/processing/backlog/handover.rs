@@ -4,12 +4,12 @@ use std::time::Duration;
 
 use hookgate_delivery::clock::wall_ms;
 use hookgate_delivery::destination::Deliver;
+use hookgate_delivery::parking::backlog::cursor::EntryCursor;
 use hookgate_delivery::parking::backlog::key::{KeyBacklog, Release};
 use hookgate_delivery::parking::backlog::mixed_fleet::CopiedRange;
 use hookgate_delivery::parking::backlog::record::{BacklogState, KeyRecord, PlacedEntry};
 use hookgate_delivery::parking::backlog::route_check::ReviewResult;
-use hookgate_delivery::parking::backlog::store::after_position;
-use hookgate_delivery::parking::{EVENTS_PAGE_SIZE, Parking, ParkingError};
+use hookgate_delivery::parking::{Parking, ParkingError};
 use hookgate_delivery::{failpoint, guard};
 use hookgate_message::Received;
 
@@ -20,37 +20,8 @@ use crate::processing::LOG_TARGET;
 use crate::routing::Routing;
 use crate::routing::changes::without;
 
-/// The size in bytes above which a page has only one entry.
-const PAGE_BYTES: usize = 128 << 10;
-
 /// The maximum number of keys whose review a worker remembers by itself.
 const MAX_REMEMBERED_KEYS: usize = 10_000;
-
-/// Reads the entries that a record had, a page at a time.
-struct EntryCursor<'a> {
-    record: &'a KeyRecord,
-    from: String,
-    page: std::vec::IntoIter<PlacedEntry>,
-}
-
-impl<'a> EntryCursor<'a> {
-    fn new(record: &'a KeyRecord) -> Self {
-        Self {
-            record,
-            from: record.first.clone(),
-            page: Vec::new().into_iter(),
-        }
-    }
-
-    async fn next(&mut self, key: &KeyBacklog) -> Result<Option<PlacedEntry>, ParkingError> {
-        if self.page.len() == 0 && self.from <= self.record.last {
-            let limit = (PAGE_BYTES / self.record.largest.max(1)).clamp(1, EVENTS_PAGE_SIZE);
-            let page = key.store().entries(key.id(), &self.from, limit).await?;
-            self.page = page.into_iter();
-        }
-        Ok((self.page.next()).inspect(|entry| self.from = after_position(&entry.position)))
-    }
-}
 
 impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
     /// Returns whether `destination` has to give or receive any of a key's entries. It needs no lease, and moves nothing.
@@ -78,7 +49,7 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
         {
             entries.from = from;
         }
-        while let Some(entry) = entries.next(key).await? {
+        while let Some(entry) = entries.next(key.store()).await? {
             if let Some(handover) = rules.handover(&record, &entry) {
                 let names = handover
                     .successors
@@ -142,7 +113,7 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
         let mut range = CopiedRange::new(&rules.routes);
         let mut result = ReviewResult::default();
         let mut entries = EntryCursor::new(&record);
-        while let Some(entry) = entries.next(key).await? {
+        while let Some(entry) = entries.next(key.store()).await? {
             let is_current = RouteRules::new(&self.work.routing.load(), &record)
                 .routes
                 .digest

@@ -17,7 +17,12 @@ use crate::routing::filter::FilterResult;
 /// How long before an entry was stored its event may have been routed, in milliseconds.
 const ROUTING_MARGIN_MS: u64 = 60_000;
 
+/// The error of an undecided entry that can be neither removed nor moved safely.
+pub(super) const FILTERS_CHANGED_ERROR: &str = "the filters of several destinations changed while this event was waiting, and now send it elsewhere: \
+    `parked retry` moves it there, possibly after later events or for a second time, and `parked skip` drops it";
+
 /// The writes that an entry needs.
+#[derive(Default)]
 pub(super) struct Handover<'a> {
     /// The destinations that get a copy, unless their filters exclude it.
     pub successors: Vec<&'a str>,
@@ -125,7 +130,7 @@ impl<'a, D: Deliver> RouteRules<'a, D> {
     }
 
     pub fn is_removed(&self, record: &KeyRecord) -> bool {
-        self.routing.get(&record.id.destination).is_none()
+        !self.routing.has_destination(&record.id.destination)
     }
 
     /// Returns whether a record's entries stay where they are until an operator acts.
@@ -188,6 +193,34 @@ impl<'a, D: Deliver> RouteRules<'a, D> {
                     &record.route.tenant,
                     &record.id.destination,
                 )
+        })
+    }
+
+    /// Returns the destinations that get an undecided entry if its own destination's filters exclude it, or `None` if an
+    /// operator has yet to approve them.
+    pub fn handover_if_excluded(
+        &self,
+        record: &KeyRecord,
+        entry: &PlacedEntry,
+        received: &Received<'_>,
+    ) -> Option<Handover<'a>> {
+        let routing = self.routing;
+        let name = &*record.id.destination;
+        let route = &entry.entry.route;
+        if route.pending_filters.is_none() || routing.is_consistent(route, received, name) {
+            return Some(Handover::default());
+        }
+        let routed = routing.filter_once(received, &entry.entry.event);
+        let routed = routed.unwrap_or_default();
+        let mut successors = without(&routed.selected, &record.served(route));
+        successors
+            .retain(|other| *other != name && !routing.is_unchanged_for(route, received, other));
+        let is_approved = (record.failure_at(&entry.position))
+            .is_some_and(|history| history.latest.error == FILTERS_CHANGED_ERROR);
+        (successors.is_empty() || is_approved).then_some(Handover {
+            successors,
+            routed,
+            removal: None,
         })
     }
 

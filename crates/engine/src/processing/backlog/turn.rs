@@ -14,7 +14,7 @@ use hookgate_message::Received;
 use super::BacklogWorker;
 use super::clearance::Clearance;
 use super::lease::EntryLease;
-use super::route_rules::{Handover, RouteRules};
+use super::route_rules::{FILTERS_CHANGED_ERROR, RouteRules};
 use super::scheduler::DrainReason;
 use super::settle::EntryResult;
 use crate::processing::WorkLease as _;
@@ -22,15 +22,10 @@ use crate::processing::attempts::{Origin, Selection, Undelivered, removal_messag
 use crate::processing::rate::RateSchedule;
 use crate::processing::report::{unattempted_failure, unattempted_failure_at};
 use crate::processing::shared_message::SharedMessage;
-use crate::routing::changes::without;
 use crate::routing::tenant::TenantMode;
 
 /// How long an entry waits before its tenant is checked again.
 const TENANT_RECHECK_DELAY: Duration = Duration::from_secs(10);
-
-/// The error of an undecided entry that can be neither removed nor moved safely.
-const FILTERS_CHANGED_ERROR: &str = "the filters of several destinations changed while this event was waiting, and now send it elsewhere: \
-    `parked retry` moves it there, possibly after later events or for a second time, and `parked skip` drops it";
 
 const UNCHANGED: EntryResult = EntryResult::Kept(Release::Unchanged);
 
@@ -248,30 +243,18 @@ impl<D: Deliver, P: Parking> EntryTurn<'_, D, P> {
             ..
         } = *self;
         let name = &*record.id.destination;
-        let route = &entry.entry.route;
         let routing = worker.work.routing.load_full();
         // The verdict may be that of filters which have been replaced since.
         if !self.lease.is_valid().await || filters != Some(routing.filters_digest(received, name)) {
             return Ok(UNCHANGED);
         }
-        if route.pending_filters.is_none() || routing.is_consistent(route, received, name) {
+        let rules = RouteRules::new(&routing, record);
+        let Some(handover) = rules.handover_if_excluded(record, entry, received) else {
+            return Ok(self.parked_result(unattempted_failure(FILTERS_CHANGED_ERROR.into())));
+        };
+        if handover.successors.is_empty() {
             return Ok(FILTERED);
         }
-        let filter_result = routing.filter_once(received, &entry.entry.event);
-        let filter_result = filter_result.unwrap_or_default();
-        let mut successors = without(&filter_result.selected, &record.served(route));
-        successors
-            .retain(|other| *other != name && !routing.is_unchanged_for(route, received, other));
-        let is_approved = (record.failure_at(&entry.position))
-            .is_some_and(|history| history.latest.error == FILTERS_CHANGED_ERROR);
-        if !successors.is_empty() && !is_approved {
-            return Ok(self.parked_result(unattempted_failure(FILTERS_CHANGED_ERROR.into())));
-        }
-        let handover = Handover {
-            successors,
-            routed: filter_result,
-            removal: None,
-        };
         let is_copied = worker
             .copy_entry(record, &self.entry_with_body(), &routing, &handover)
             .await?;

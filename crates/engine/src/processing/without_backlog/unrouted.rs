@@ -100,8 +100,8 @@ impl ParkingCauses {
 }
 
 /// Returns the destinations that a retry must not leave out, even if no route matches the event to them.
-pub(crate) fn required_destinations<D: Deliver, P: Parking>(
-    work: &Processor<D, P>,
+pub(crate) fn required_destinations<D: Deliver>(
+    routing: &Routing<D>,
     parked: &ParkedEvent,
     done: &[String],
     rate: RetryRate,
@@ -110,7 +110,6 @@ pub(crate) fn required_destinations<D: Deliver, P: Parking>(
     if owed_destinations.is_empty() {
         return Vec::new();
     }
-    let routing = work.routing.load();
     let message = parked.event.whole();
     if rate.per_second != AUTOMATIC_RETRY_RATE
         && let Ok(received) = Received::read_unresolved(&message)
@@ -121,7 +120,7 @@ pub(crate) fn required_destinations<D: Deliver, P: Parking>(
         let is_released = is_replaced || routing.has_drop_route(&EntryRoute::of(&received));
         let routes = routing.source_routes(received.tenant, received.source);
         owed_destinations
-            .retain(|name| routes.names(name) || (!is_released && routing.get(name).is_some()));
+            .retain(|name| routes.names(name) || (!is_released && routing.has_destination(name)));
     }
     owed_destinations.into_iter().map(str::to_owned).collect()
 }

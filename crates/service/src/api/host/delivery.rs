@@ -4,17 +4,18 @@
 mod waiting;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::OnceLock;
+use std::sync::{Arc, OnceLock};
 
 use async_trait::async_trait;
 use hookgate_control::{
     BacklogStatus, DeliveryError, DeliveryHost, DestinationStatus, EventPreview, ParkedPage,
     ParkedRequest, ParkingRemains, PreviewInput, QueueStatus, RouteCoverage, TenantConfig,
-    TestResult, Timestamp, Usage, Wait, WaitingEvent,
+    TenantLookup, TestResult, Timestamp, Usage, Wait, WaitingEvent,
 };
 use hookgate_delivery::clock::wall_ms;
 use hookgate_delivery::parking::ParkingError;
 use hookgate_delivery::parking::backlog::settings::BacklogSettings;
+use hookgate_delivery::parking::command::rerouting::TenantRules;
 use hookgate_delivery::parking::command::{Command, CommandKind, SkipUnit};
 use hookgate_message::tenant_version;
 use hookgate_process::clock::millis;
@@ -63,6 +64,25 @@ impl TenantHost {
             .and_then(|slot| slot.get().map(ParkingHandle::from_worker));
         (local_parking.or_else(|| self.remote_parking.clone()))
             .ok_or(DeliveryError::Unsupported(NO_PARKING_MESSAGE))
+    }
+
+    /// Returns the rules of the worker in this process, or else those of the current settings.
+    fn retry_rules(&self, tenants: TenantLookup) -> TenantRules {
+        if let Some(worker) = self.worker.upgrade().as_deref().and_then(OnceLock::get) {
+            return worker.retry_rules();
+        }
+        let context = self.context.load_full();
+        let shared_sources = self.shared_sources.load_full();
+        Arc::new(move |tenant| {
+            let config = tenants(tenant).ok()?;
+            let loaded = &context.active.loaded;
+            let mut previewer = loaded.previewer(tenant, config.as_ref(), Audience::Api);
+            previewer
+                .sources
+                .shared
+                .extend(shared_sources.iter().cloned());
+            Some(previewer.into_retry_rules())
+        })
     }
 }
 
@@ -170,7 +190,7 @@ impl DeliveryHost for TenantHost {
     fn default_limits(&self) -> hookgate_schema::Limits {
         let context = self.context.load();
         let api = context.active.loaded.settings.api.as_ref();
-        api.map(hookgate_settings::api::ApiSettings::written_limits)
+        api.map(hookgate_settings::api::ApiSettings::shown_limits)
             .unwrap_or_default()
     }
 
@@ -307,7 +327,12 @@ impl DeliveryHost for TenantHost {
         request: ParkedRequest,
     ) -> Result<ParkedPage, DeliveryError> {
         let history = self.recorder().unwrap_or_default();
-        super::parked::run(&self.parking()?, request, history)
+        let mut parking = self.parking()?;
+        parking.rules = request
+            .tenants
+            .clone()
+            .map(|tenants| self.retry_rules(tenants));
+        super::parked::run(&parking, request, history)
             .await
             .map_err(to_delivery_error)
     }

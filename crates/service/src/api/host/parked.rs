@@ -2,11 +2,12 @@
 
 use data_encoding::BASE64;
 use hookgate_control::{
-    ParkedAction, ParkedEvent, ParkedKey, ParkedPage, ParkedRequest, SkippedItem, Timestamp,
+    ParkedAction, ParkedEvent, ParkedKey, ParkedPage, ParkedRequest, ReroutedEvents, Rerouting,
+    SkippedItem, Timestamp,
 };
 use hookgate_delivery::event::Event;
 use hookgate_delivery::parking::command::report::{DetailedReport, SkippedPart};
-use hookgate_delivery::parking::command::{Command, CommandKind, KeyFilter, Row, SkipUnit};
+use hookgate_delivery::parking::command::{Command, CommandKind, KeyFilter, Row, SkipUnit, report};
 use hookgate_delivery::parking::{self, KeyState, ParkingError};
 use hookgate_history::Recorder;
 use hookgate_worker::hosted::ParkingHandle;
@@ -45,6 +46,20 @@ fn skipped_item(part: &SkippedPart) -> Option<SkippedItem> {
         number: item.number,
         count: item.count,
     })
+}
+
+fn to_rerouting(found: report::Rerouting) -> Rerouting {
+    let events = found.events.into_iter().map(|events| ReroutedEvents {
+        kind: events.kind,
+        from: events.from,
+        to: events.to,
+        count: events.count,
+        first: events.first,
+    });
+    Rerouting {
+        events: events.collect(),
+        unexamined: found.unexamined,
+    }
 }
 
 fn parked_key(
@@ -97,6 +112,7 @@ fn parked_key(
         events,
         skipped_items,
         skipped_whole_at,
+        rerouting: row.rerouting.map(to_rerouting),
     }
 }
 
@@ -139,7 +155,9 @@ pub(super) async fn run(
         SkipUnit::Item
     };
     let destinations = request.destinations.as_deref();
-    let DetailedReport { report, skipped } = if request.tenant.is_empty() {
+    let DetailedReport {
+        report, skipped, ..
+    } = if request.tenant.is_empty() {
         let destination = destinations.and_then(<[_]>::first).map(String::as_str);
         parking.run((&command, unit), destination, history).await?
     } else {

@@ -6,6 +6,7 @@ use std::io::{self, BufWriter, IsTerminal as _, Write};
 use std::time::{Duration, UNIX_EPOCH};
 
 use hookgate_delivery::parking::ParkedEvent;
+use hookgate_delivery::parking::command::report::Rerouting;
 use hookgate_delivery::parking::command::{Audit, Command, CommandKind, Report, Row, SkippedPart};
 use hookgate_message::Received;
 use hookgate_message::escape::{line, lines};
@@ -82,6 +83,42 @@ fn print_skipped_part(part: &SkippedPart, is_dry_run: bool, out: &mut dyn Write)
     }
 }
 
+fn print_rerouting(key: &str, rerouting: &Rerouting, out: &mut dyn Write) -> io::Result<()> {
+    let key = line(key);
+    for events in &rerouting.events {
+        let from = events.from.as_deref().map(line);
+        let (verb, place) = match &events.to {
+            Some(to) => (
+                "move",
+                format!(
+                    " from {} to {}",
+                    from.unwrap_or_default(),
+                    line(&to.join(", "))
+                ),
+            ),
+            None => (
+                "drop",
+                from.map(|name| format!(" at {name}")).unwrap_or_default(),
+            ),
+        };
+        writeln!(
+            out,
+            "the routes would {verb} {} of {key}{place}: type {}, starting with {}",
+            count(events.count, "event"),
+            line(&events.kind),
+            line(&events.first),
+        )?;
+    }
+    if rerouting.unexamined > 0 {
+        let events = count(rerouting.unexamined, "event");
+        writeln!(
+            out,
+            "the routes may drop or move {events} of {key} that the dry run has not examined"
+        )?;
+    }
+    Ok(())
+}
+
 /// Returns the number of keys in which `skip` removes only items.
 fn keys_losing_no_event(skipped: &[SkippedPart]) -> u64 {
     let mut keys: HashSet<_> = skipped.iter().map(|part| part.key.as_str()).collect();
@@ -107,6 +144,13 @@ pub(super) fn report(
     for part in skipped {
         print_skipped_part(part, command.dry_run, out)?;
     }
+    let mut dropped = 0;
+    for row in report.keys.iter().filter(|_| command.dry_run) {
+        if let Some(rerouting) = &row.rerouting {
+            print_rerouting(&row.key, rerouting, out)?;
+            dropped += rerouting.dropped();
+        }
+    }
     let keys = report.keys.len() as u64;
     write!(out, "{}", count(keys, "key"))?;
     if report.changed {
@@ -116,12 +160,17 @@ pub(super) fn report(
         let (events, verb) = match command.what {
             CommandKind::Skip => (keys - keys_losing_no_event(skipped), "be removed"),
             CommandKind::Drop => (report.events(), "be removed"),
-            CommandKind::Retry | CommandKind::Replay => (report.events(), "be sent"),
+            CommandKind::Retry | CommandKind::Replay => {
+                (report.events().saturating_sub(dropped), "be sent")
+            }
             CommandKind::Stop | CommandKind::List | CommandKind::Show => {
                 (report.events(), "stay parked")
             }
         };
         write!(out, "; dry run: {} would {verb}", count(events, "event"))?;
+        if dropped > 0 {
+            write!(out, ", and {dropped} dropped")?;
+        }
     }
     if let Some(next) = &report.next {
         write!(out, "; the next page: --after {}", shell_quote(next))?;

@@ -6,15 +6,15 @@ use std::io::Write;
 use std::time::Duration;
 
 use clap::Args;
-use hookgate_delivery::history::WorkerHistory;
 use hookgate_delivery::parking::KeyState;
-use hookgate_delivery::parking::command::{Command, CommandKind, Report, Row, SkipUnit};
+use hookgate_delivery::parking::command::{Command, CommandKind, DetailedReport, Report, Row};
 use hookgate_delivery::program;
 use serde::Serialize;
 use tokio::time::{Instant, sleep};
 
+use super::pages::{PROGRESS_INTERVAL, Pages};
 use super::print::{self, count};
-use super::store::{PROGRESS_INTERVAL, ParkingAccess, outside_runtime};
+use super::store::{ParkingAccess, outside_runtime};
 use super::{ChangeArgs, RetryArgs};
 use crate::cli::source::WorkerLocator;
 use crate::cli::{CommandError, command_failure, runtime};
@@ -59,6 +59,8 @@ struct ReplayReport {
     report: Report,
     /// The keys that failed again and are still parked.
     failed: Vec<Row>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    plan: Option<String>,
 }
 
 impl<L: WorkerLocator> ReplayCommand<L> {
@@ -71,9 +73,10 @@ impl<L: WorkerLocator> ReplayCommand<L> {
 
 /// `verb` starts the first line of progress.
 pub(super) fn retry_and_wait<L: WorkerLocator>(
-    ChangeArgs {
+    change @ ChangeArgs {
         which: selection,
         common,
+        plan,
         ..
     }: &ChangeArgs<L>,
     mut command: Command,
@@ -87,27 +90,20 @@ pub(super) fn retry_and_wait<L: WorkerLocator>(
             return Err(command_failure(NO_WORKER_MESSAGE));
         }
         let destination = selection.resolve(&mut command, &store, err).await?;
-        let command_and_destination = (&command, destination.as_deref());
-        let report = store
-            .run(
-                command_and_destination,
-                SkipUnit::Item,
-                &WorkerHistory::default(),
-                err,
-            )
-            .await?
-            .report;
+        let mut pages = Pages::new(&store, destination.as_deref());
+        let DetailedReport { report, plan, .. } = pages.change(&command, change, err).await?;
         let failed_keys = if report.changed {
             let mut warnings = Vec::new();
             outside_runtime(|| common.config.record(&command, &report.keys, &mut warnings));
             err.write_all(&warnings).map_err(command_failure)?;
-            watch(&store, command_and_destination, &report, verb, err).await?
+            watch(&pages, &command, &report, verb, err).await?
         } else {
             Vec::new()
         };
         Ok(ReplayReport {
             report,
             failed: failed_keys,
+            plan,
         })
     })?;
     let keys = replay_report.report.keys.len() as u64;
@@ -127,6 +123,7 @@ pub(super) fn retry_and_wait<L: WorkerLocator>(
             }
         }
     })?;
+    plan.print_hint(replay_report.plan.as_deref().filter(|_| !common.json), err);
     match failed_count {
         0 => Ok(()),
         _ => Err(command_failure(format!(
@@ -139,8 +136,8 @@ pub(super) fn retry_and_wait<L: WorkerLocator>(
 
 /// Waits until the retry of every key has finished. Returns the keys that failed again.
 async fn watch(
-    store: &ParkingAccess,
-    (command, destination): (&Command, Option<&str>),
+    pages: &Pages<'_>,
+    command: &Command,
     report: &Report,
     verb: &str,
     err: &mut dyn Write,
@@ -165,13 +162,8 @@ async fn watch(
     let mut failed = Vec::new();
     list_command.which.key.clone_from(&command.which.key);
     while !remaining_by_key.is_empty() {
-        let page = store
-            .page(
-                &list_command,
-                destination,
-                SkipUnit::Item,
-                &WorkerHistory::default(),
-            )
+        let page = pages
+            .page(&list_command, None)
             .await
             .map_err(|(code, message)| {
                 (

@@ -6,10 +6,10 @@ use std::io::Write;
 use clap::{ArgMatches, Args, FromArgMatches};
 use hookgate_config::units::{Moment, Period, flag};
 use hookgate_delivery::clock::wall_ms;
-use hookgate_delivery::history::WorkerHistory;
-use hookgate_delivery::parking::command::{Command, CommandKind, KeyFilter, Row, SkipUnit};
+use hookgate_delivery::parking::command::{Command, CommandKind, KeyFilter, Row};
 use hookgate_message::{Name, attribute, escape, selector};
 
+use super::pages::Pages;
 use super::store::ParkingAccess;
 use crate::cli::{CommandError, command_failure};
 
@@ -85,9 +85,8 @@ async fn fetch_rows(
     destination: Option<&str>,
     err: &mut dyn Write,
 ) -> Result<Vec<Row>, CommandError> {
-    let history = WorkerHistory::default();
-    let result = Box::pin(store.run((command, destination), SkipUnit::Item, &history, err)).await;
-    Ok(result?.report.keys)
+    let pages = Pages::new(store, destination);
+    Ok(Box::pin(pages.run(command, None, err)).await?.report.keys)
 }
 
 /// Returns the parked keys that have the ordering key `wanted`, among the sources that match a pattern.

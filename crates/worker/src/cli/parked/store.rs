@@ -1,12 +1,9 @@
 //! Gives commands access to the parking store: a DynamoDB table, a PostgreSQL database, a stopped worker's file, the
 //! admin listener of the running worker that has the file open, or the management API.
 
-use std::io::Write;
 use std::sync::Arc;
-use std::time::Duration;
 
 use hookgate_delivery::clock::wall_ms;
-use hookgate_delivery::history::WorkerHistory;
 use hookgate_delivery::parking::command::{
     Audit, Command, CommandKind, DetailedReport, RelatedStores, SkipUnit, scope_of,
 };
@@ -17,16 +14,11 @@ use http::{Method, StatusCode};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::task::spawn_blocking;
-use tokio::time::{Instant, Interval, MissedTickBehavior, interval_at};
 
-use super::print::count;
 use crate::cli::admin_client::{COMMAND_TIMEOUT, send_request};
 use crate::cli::source::{RemoteParking, WorkerLocator};
 use crate::cli::{CommandError, command_failure};
 use crate::config::admin::AdminEndpoint;
-
-/// The interval between progress lines.
-pub(super) const PROGRESS_INTERVAL: Duration = Duration::from_secs(2);
 
 pub(crate) enum ParkingAccess {
     Store(AnyParking),
@@ -62,29 +54,26 @@ impl ParkingAccess {
         matches!(self, Self::Store(AnyParking::File(_)))
     }
 
+    /// Runs a command on one page of keys. `plan` is that of the page's dry run, which only the management API has.
     pub async fn page(
         &self,
-        command: &Command,
-        destination: Option<&str>,
+        (command, destination): (&Command, Option<&str>),
         unit: SkipUnit,
-        history: &WorkerHistory,
+        related: &RelatedStores,
+        plan: Option<String>,
     ) -> Result<DetailedReport, CommandError> {
         let report = match (self, destination) {
             (Self::Store(parking), _) => {
-                let related_stores = RelatedStores {
-                    history: history.clone(),
-                    kept: None,
-                };
                 let scope = scope_of(destination);
-                let page =
-                    Box::pin(command.page_in(parking, scope, unit, &related_stores, wall_ms()));
+                let page = Box::pin(command.page_in(parking, scope, unit, related, wall_ms()));
                 return page.await.map_err(command_failure);
             }
             (Self::Remote(remote), _) => {
                 let remote = Arc::clone(remote);
                 let command = command.clone();
                 let destination = destination.map(str::to_owned);
-                let page = move || remote.page(&command, destination.as_deref(), unit);
+                let page =
+                    move || remote.page(&command, destination.as_deref(), unit, plan.as_deref());
                 return spawn_blocking(page).await.map_err(command_failure)?;
             }
             // An older worker, which would remove all items of a split event, rejects this path.
@@ -99,7 +88,7 @@ impl ParkingAccess {
         };
         Ok(DetailedReport {
             report,
-            skipped: Vec::new(),
+            ..DetailedReport::default()
         })
     }
 
@@ -108,53 +97,6 @@ impl ParkingAccess {
             Self::Store(parking) => parking.audit(limit).await.map_err(command_failure),
             Self::Worker(worker) => post(worker, "/parked/audit", &limit).await,
             Self::Remote(remote) => outside_runtime(|| remote.audit(limit)),
-        }
-    }
-
-    /// Runs a command page by page, up to its limit, and prints progress to `err`.
-    pub async fn run(
-        &self,
-        (command, destination): (&Command, Option<&str>),
-        unit: SkipUnit,
-        history: &WorkerHistory,
-        err: &mut dyn Write,
-    ) -> Result<DetailedReport, CommandError> {
-        let mut full_report = DetailedReport::default();
-        let mut rest = command.clone();
-        let started_at = Instant::now();
-        let mut ticks = interval_at(started_at + PROGRESS_INTERVAL, PROGRESS_INTERVAL);
-        ticks.set_missed_tick_behavior(MissedTickBehavior::Skip);
-        loop {
-            let progress = count(full_report.report.keys.len() as u64, "key");
-            let report_progress = || {
-                let _ = writeln!(err, "{progress} after {} s", started_at.elapsed().as_secs());
-            };
-            match with_progress(
-                self.page(&rest, destination, unit, history),
-                &mut ticks,
-                report_progress,
-            )
-            .await
-            {
-                Ok(page) => full_report.extend(page),
-                Err((code, message)) if full_report.report.changed => {
-                    return Err((
-                        code,
-                        format!(
-                            "{}\n{progress} changed before this error: see `parked audit`",
-                            message.trim_end()
-                        ),
-                    ));
-                }
-                Err(error) => return Err(error),
-            }
-            rest.after.clone_from(&full_report.report.next);
-            rest.limit = command
-                .limit
-                .map(|limit| limit.saturating_sub(full_report.report.keys.len()));
-            if rest.after.is_none() || rest.limit == Some(0) {
-                return Ok(full_report);
-            }
         }
     }
 }
@@ -176,21 +118,6 @@ fn hide_panics_of_redb() {
             previous_hook(panic);
         }
     }));
-}
-
-/// Awaits `work` and calls `report_progress` on every tick until it completes.
-async fn with_progress<T>(
-    work: impl Future<Output = T>,
-    ticks: &mut Interval,
-    mut report_progress: impl FnMut(),
-) -> T {
-    let mut work = std::pin::pin!(work);
-    loop {
-        tokio::select! {
-            done = &mut work => return done,
-            _ = ticks.tick() => report_progress(),
-        }
-    }
 }
 
 /// Posts a command to the running worker and parses the JSON response.

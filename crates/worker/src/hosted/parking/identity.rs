@@ -11,7 +11,7 @@ impl std::ops::Deref for ParkingHandle {
     type Target = AnyParking;
 
     fn deref(&self) -> &AnyParking {
-        &self.0
+        &self.parking
     }
 }
 
@@ -23,7 +23,7 @@ impl ParkingHandle {
         writes: bool,
     ) -> Result<Self, ParkingError> {
         let store = AnyParking::open_for_command(settings, aws_proxy, writes).await?;
-        Ok(Self(store.into(), None))
+        Ok(Self::new(store))
     }
 
     /// Opens a store only to `read` it. A worker that starts meanwhile waits for its file instead of failing.
@@ -32,13 +32,13 @@ impl ParkingHandle {
         aws_proxy: Option<Proxy>,
         read: impl AsyncFnOnce(&Self) -> T,
     ) -> Result<T, ParkingError> {
-        let read = async |store: AnyParking| read(&Self(store.into(), None)).await;
+        let read = async |store: AnyParking| read(&Self::new(store)).await;
         AnyParking::inspect(settings, aws_proxy, read).await
     }
 
     /// Returns the highest sequence number that a queue gave to a stored event, or `None` without events. This reads all keys.
     pub async fn last_sequence(&self) -> Result<Option<u128>, ParkingError> {
-        let position = match self.0.last_position().await {
+        let position = match self.parking.last_position().await {
             Err(error) if error.is_missing_store() => None,
             position => position?,
         };
@@ -51,13 +51,13 @@ impl ParkingHandle {
 
     /// Returns the recorded id of the control store. Fails if the table or schema does not exist.
     pub async fn control_id(&self) -> Result<Option<String>, ParkingError> {
-        let settings = self.0.backlog_store().overview().await?.settings;
+        let settings = self.parking.backlog_store().overview().await?.settings;
         Ok(settings.and_then(|mut settings| settings.remove(CONTROL_SETTING)))
     }
 
     /// Replaces the recorded id of the control store.
     pub async fn set_control_id(&self, id: &str) -> Result<(), ParkingError> {
-        self.0
+        self.parking
             .backlog_store()
             .put_setting(CONTROL_SETTING, id)
             .await

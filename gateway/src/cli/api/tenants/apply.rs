@@ -6,9 +6,10 @@ use std::io::{self, Read as _, Write};
 use std::path::{Path, PathBuf};
 
 use hookgate_config::problem::io_reason;
-use hookgate_control::MAX_VALIDATED_CHANGES;
+use hookgate_control::{EMPTY_PLAN, MAX_VALIDATED_CHANGES};
 use hookgate_message::escape;
 use hookgate_recovery::restore::count_with_noun;
+use hookgate_worker::hosted::commands::{PlanArgs, plan_id};
 use http::{HeaderValue, Method, StatusCode, header};
 use percent_encoding::percent_decode_str;
 use serde_json::{Value, json};
@@ -31,9 +32,8 @@ pub struct ApplyArgs {
     /// Also delete the sources, destinations, routes, accounts, limits and routing that the file lacks, within the tenants that it names
     #[arg(long)]
     prune: bool,
-    /// Only print and validate the changes
-    #[arg(long)]
-    dry_run: bool,
+    #[command(flatten)]
+    plan: PlanArgs,
     #[command(flatten)]
     api: ApiArgs,
 }
@@ -112,19 +112,26 @@ impl ApiCommand for ApplyArgs {
             client: &client,
             changes: &changes,
             reports: changes.iter().map(change_to_json).collect(),
+            effects: BTreeMap::new(),
         };
-        let mut result = rollout.validate(self.dry_run, err);
-        if result.is_ok() && !self.dry_run {
+        let mut result = rollout.validate(self.plan.dry_run, err);
+        let plan = plan_id(&rollout.effects.values().cloned().collect::<Vec<_>>());
+        result = result.and_then(|()| self.plan.check(&plan).map_err(AdminClientError::other));
+        if result.is_ok() && !self.plan.dry_run {
             result = rollout.apply(text, err);
         }
         let body = json!({
-            "ok": result.is_ok(), "dry_run": self.dry_run, "changes": rollout.reports, "unlisted": unlisted,
+            "ok": result.is_ok(), "dry_run": self.plan.dry_run, "changes": rollout.reports, "unlisted": unlisted, "plan": plan,
         });
         let count = count_with_noun(changes.len() as u64, "change");
         client.print(&body, out, |out| match &result {
             Err(_) => Ok(()),
             Ok(()) if changes.is_empty() => writeln!(out, "no changes"),
-            Ok(()) if self.dry_run => writeln!(out, "would have applied {count}"),
+            Ok(()) if self.plan.dry_run => {
+                writeln!(out, "would have applied {count}")?;
+                self.plan.print_hint(Some(&plan), err);
+                Ok(())
+            }
             Ok(()) => writeln!(out, "applied {count}"),
         })?;
         result
@@ -217,6 +224,8 @@ struct Rollout<'a> {
     changes: &'a [PlannedChange],
     /// One for each change.
     reports: Vec<Value>,
+    /// The paths and plans of the changes that affect events, by their index.
+    effects: BTreeMap<usize, String>,
 }
 
 impl Rollout<'_> {
@@ -227,31 +236,31 @@ impl Rollout<'_> {
         let mut by_tenant = BTreeMap::<&str, Vec<usize>>::new();
         let mut progress = StepCounter::new("validating changes", changes.len());
         for (index, change) in changes.iter().enumerate() {
-            progress.advance(err);
-            if unchecked.contains(&index) {
-                continue;
-            }
-            by_tenant.entry(&change.tenant).or_default().push(index);
-            if change.is_independent {
-                let target = format!("{}?dry_run=true", change.path);
-                let result = self
-                    .client
-                    .call(http_method(change), &target, &change.after);
-                self.record_validation(index, result, is_dry_run, err)?;
+            if !unchecked.contains(&index) {
+                by_tenant.entry(&change.tenant).or_default().push(index);
             }
         }
         for (tenant, indexes) in by_tenant {
-            let is_dependent = |index: &usize| !changes[*index].is_independent;
-            if !indexes.iter().any(is_dependent) {
-                continue;
-            }
-            let mut results = self.validate_in_order(tenant, &indexes)?.into_iter();
+            // The effect of a change on events depends on the earlier changes.
+            let is_single = matches!(indexes[..], [only] if changes[only].is_independent);
+            let in_order = if is_single {
+                Vec::new()
+            } else {
+                self.validate_in_order(tenant, &indexes)?
+            };
+            let mut results = in_order.into_iter();
             for index in indexes {
-                match results.next() {
-                    Some(Ok(_)) | None if !is_dependent(&index) => {}
-                    Some(result) => self.record_validation(index, result, is_dry_run, err)?,
-                    None => unchecked.extend([index]),
-                }
+                progress.advance(err);
+                let change = &changes[index];
+                let result = match results.next() {
+                    Some(result) => result,
+                    None if change.is_independent => self.validate_alone(change),
+                    None => {
+                        unchecked.insert(index);
+                        continue;
+                    }
+                };
+                self.record_validation(index, result, is_dry_run, err)?;
             }
         }
         if is_dry_run && !unchecked.is_empty() {
@@ -262,6 +271,12 @@ impl Rollout<'_> {
             )?;
         }
         Ok(())
+    }
+
+    fn validate_alone(&self, change: &PlannedChange) -> Result<Value, AdminClientError> {
+        let target = format!("{}?dry_run=true", change.path);
+        let response = (self.client).send(http_method(change), &target, None, &change.after)?;
+        Ok(json!({ "warnings": response.body["warnings"], "plan": response.plan }))
     }
 
     /// Returns the results of one tenant's changes, up to the first failure. Only an admin token gets any.
@@ -298,6 +313,11 @@ impl Rollout<'_> {
         err: &mut dyn Write,
     ) -> Result<(), AdminClientError> {
         let report = &mut self.reports[index];
+        let plan = result.as_ref().ok().and_then(|body| body["plan"].as_str());
+        if let Some(id) = plan.filter(|id| *id != EMPTY_PLAN) {
+            self.effects
+                .insert(index, format!("{} {id}", self.changes[index].path));
+        }
         match result {
             Ok(body) if is_dry_run => Ok(record_warnings(&body, report, err)?),
             Ok(_) => Ok(()),

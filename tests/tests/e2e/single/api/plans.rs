@@ -48,6 +48,8 @@ async fn a_route_change_names_the_events_of_a_paused_tenant() {
     ] {
         assert_needs_plan(client, ROUTE, route, warning).await;
     }
+    let skip = json!({ "unmatched": "skip" });
+    assert_needs_plan(client, "PUT tenants/acme/routing", skip, warning).await;
     let unchanged = json!({ "to": ["app"] });
     let line = format!("{ROUTE}?plan=none");
     client.expect(&line, unchanged, 200).await;

@@ -144,14 +144,7 @@ async fn without_a_parking_store_check_warns_but_the_silence_metric_still_works(
 async fn in_a_fleet_an_event_at_one_gateway_ends_the_silence_at_all() {
     let subscriber = Application::start().await;
     let database = Postgres::shared().database().await.unwrap();
-    let tables = ["store", "queue"]
-        .map(|table| format!("[{table}]\nkind = 'postgres'\ndatabase = 'main'\n"));
-    let file = format!(
-        "{}{}[parking]\ndatabase = 'main'\n{}",
-        shared_store_config(&database.url),
-        tables.concat(),
-        sections(&subscriber, "expect_every = '4s'")
-    );
+    let file = fleet_config(&database.url) + &sections(&subscriber, "expect_every = '4s'");
     let sites = [(); 2].map(|()| site_with(&file));
     sites[0].run("migrate", 0).await;
     let gateways = [sites[0].serve().await, sites[1].serve().await];

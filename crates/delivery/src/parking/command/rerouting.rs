@@ -1,0 +1,136 @@
+//! Finds the events of parked keys that a retry would drop or move, because the routes have changed.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use futures_util::future::BoxFuture;
+use futures_util::{StreamExt as _, TryStreamExt as _, stream};
+use tokio::task::spawn_blocking;
+
+use super::CONCURRENT_READS;
+use super::report::{Rerouting, Row};
+use crate::event::Event;
+use crate::parking::backlog::cursor::EntryCursor;
+use crate::parking::backlog::record::{KeyRecord, PlacedEntry};
+use crate::parking::backlog::store::BacklogHandle;
+use crate::parking::view::ParkedView;
+use crate::parking::{EVENTS_PAGE_SIZE, ParkedEvent, Parking, ParkingError};
+
+/// The maximum number of events that are examined for one key and destination.
+const MAX_EXAMINED_EVENTS: u64 = 1000;
+
+/// What a retry does with an event.
+pub enum Decision {
+    /// The event keeps its destination, or stays parked.
+    Kept,
+    /// These destinations get the event instead. Without any, it is dropped.
+    Rerouted(Vec<String>),
+    /// A filter decides, and needs the event's body from the payload store.
+    Unknown,
+}
+
+impl Decision {
+    fn add_to(self, rerouting: &mut Rerouting, event: &Event, from: Option<&str>) {
+        match self {
+            Self::Kept => {}
+            Self::Rerouted(to) => rerouting.add(event, from, to),
+            Self::Unknown => rerouting.unexamined += 1,
+        }
+    }
+}
+
+/// The decisions of a worker during a retry.
+pub trait RetryRules: Send + Sync {
+    /// Returns `false` if the record alone shows that all of its entries keep their destination.
+    fn may_reroute(&self, record: &KeyRecord) -> bool;
+
+    /// Decides on an event that is parked for one destination.
+    fn decide_entry<'a>(
+        &'a self,
+        record: &'a KeyRecord,
+        entry: &'a PlacedEntry,
+    ) -> BoxFuture<'a, Decision>;
+
+    /// Decides on an event that is parked for all destinations.
+    fn decide_event<'a>(&'a self, parked: &'a ParkedEvent) -> BoxFuture<'a, Decision>;
+}
+
+/// Returns the rules for the named tenant, unless its routes cannot be read. It may block.
+pub type TenantRules = Arc<dyn Fn(&str) -> Option<Arc<dyn RetryRules>> + Send + Sync>;
+
+async fn examine_key(
+    view: &ParkedView<'_, impl Parking>,
+    key: &str,
+    rules: &dyn RetryRules,
+) -> Result<Rerouting, ParkingError> {
+    let parts = view.parts(key).await?;
+    let mut rerouting = Rerouting::default();
+    let count_for_all = parts.for_all.map_or(0, |key| key.events);
+    let mut examined = 0;
+    let mut after = None;
+    while examined < count_for_all.min(MAX_EXAMINED_EVENTS) {
+        let for_all = ParkedView::for_all(view.parking);
+        let page = for_all
+            .events(key, after.as_deref(), EVENTS_PAGE_SIZE)
+            .await?;
+        let Some(last) = page.last() else { break };
+        after = Some(last.event.sequence.clone());
+        examined += page.len() as u64;
+        for parked in &page {
+            let failed = parked.failed.as_ref().filter(|failed| failed.was_routed());
+            let from = failed.map(|failed| &*failed.destination);
+            rules
+                .decide_event(parked)
+                .await
+                .add_to(&mut rerouting, &parked.event, from);
+        }
+    }
+    rerouting.unexamined += count_for_all.saturating_sub(MAX_EXAMINED_EVENTS);
+    let Some(BacklogHandle(store)) = view.parking.backlog() else {
+        return Ok(rerouting);
+    };
+    for record in parts.records.iter().filter(|it| rules.may_reroute(it)) {
+        let from = (!record.is_held()).then_some(&*record.id.destination);
+        let mut entries = EntryCursor::new(record);
+        for _ in 0..MAX_EXAMINED_EVENTS {
+            let Some(entry) = entries.next(&*store).await? else {
+                break;
+            };
+            let decision = rules.decide_entry(record, &entry).await;
+            decision.add_to(&mut rerouting, &entry.entry.event, from);
+        }
+        rerouting.unexamined += record.events.saturating_sub(MAX_EXAMINED_EVENTS);
+    }
+    Ok(rerouting)
+}
+
+/// Sets [`Row::rerouting`] in the rows whose keys are affected.
+pub(super) async fn examine(
+    view: &ParkedView<'_, impl Parking>,
+    rows: &mut [Row],
+    tenant_rules: &TenantRules,
+) -> Result<(), ParkingError> {
+    let mut rules = BTreeMap::new();
+    for row in &*rows {
+        if !rules.contains_key(row.tenant()) {
+            let tenant = row.tenant().to_owned();
+            let tenant_rules = Arc::clone(tenant_rules);
+            let found = spawn_blocking(move || tenant_rules(&tenant)).await;
+            rules.insert(row.tenant().to_owned(), found.ok().flatten());
+        }
+    }
+    let rules = &rules;
+    let reads = rows.iter_mut().map(|row| async move {
+        let rerouting = match &rules[row.tenant()] {
+            Some(rules) => examine_key(view, &row.key, &**rules).await?,
+            None => Rerouting {
+                events: Vec::new(),
+                unexamined: row.events,
+            },
+        };
+        row.rerouting = Some(rerouting).filter(|found| *found != Rerouting::default());
+        Ok(())
+    });
+    let reads = stream::iter(reads.collect::<Vec<_>>());
+    reads.buffer_unordered(CONCURRENT_READS).try_collect().await
+}

@@ -1,0 +1,216 @@
+//! Tests that the dry run of a retry names the events that the retry then drops or moves.
+
+use hookgate_backends::postgres::Postgres;
+use hookgate_tests::worker::Worker;
+
+use super::*;
+
+const RETRY: &str = "POST tenants/acme/parked";
+
+/// Sends an order of the key `a` whose type is the first letter of its id.
+async fn send_typed(gateway: &Gateway, id: &str) {
+    let order = setup::order("acme/orders", SECRET, id, "a", &id[..1]);
+    gateway.assert_status(&order, 202).await;
+}
+
+async fn onboard(client: Client, application: &Application) {
+    client.onboard("acme", application).await;
+    let mut source = orders_source();
+    source["options"]["type"] = "json:/note".into();
+    client
+        .expect("PUT tenants/acme/sources/orders", source, 200)
+        .await;
+}
+
+async fn retry(client: Client, query: &str, status: u16) -> Value {
+    let request = json!({ "action": "retry", "filter": {} });
+    client
+        .expect(&format!("{RETRY}?{query}"), request, status)
+        .await
+}
+
+async fn rerouting(client: Client) -> Value {
+    retry(client, "dry_run=true", 200).await["items"][0]["rerouting"]["events"].take()
+}
+
+/// Parks events of three types, and then lets the routes keep one type, drop another and move the third.
+async fn assert_dry_run_is_what_happens(site: &SingleSite, gateway: &Gateway) {
+    let [old, new] = [Application::start().await, Application::start().await];
+    old.mock.reject_if(|_| Some("rejected"));
+    let client = Client::for_gateway(gateway);
+    onboard(client, &old).await;
+    client
+        .create("acme/destinations/new", destination(&new))
+        .await;
+    for id in ["k1", "d1", "m1", "d2"] {
+        send_typed(gateway, id).await;
+    }
+    client.until_parked("acme", 4).await;
+    assert_eq!(rerouting(client).await, Value::Null);
+    let harmless = site.json("parked retry --all --dry-run").await;
+    assert_eq!(harmless["plan"], "none");
+
+    client
+        .create("acme/routes/drop", json!({ "type": "*.d", "to": [] }))
+        .await;
+    client
+        .expect(
+            "PUT tenants/acme/routes/all",
+            json!({ "type": "*.k", "to": ["app"] }),
+            200,
+        )
+        .await;
+    client
+        .create("acme/routes/move", json!({ "type": "*.m", "to": ["new"] }))
+        .await;
+    let drop_all = json!({ "type": ["*.d", "*.m"], "to": [] });
+    client
+        .expect("PUT tenants/acme/routes/drop", drop_all, 200)
+        .await;
+    let expected = json!([
+        { "type": "hmac.d", "from": "acme/app", "count": 2, "first": "d1" },
+        { "type": "hmac.m", "from": "acme/app", "to": ["acme/new"], "count": 1, "first": "m1" },
+    ]);
+    assert_eq!(rerouting(client).await, expected);
+    retry(client, "plan=none", 412).await;
+    for options in [format!("--all {}", client.as_options()), "--all".into()] {
+        let output = site
+            .run(&format!("parked retry {options} --dry-run"), 0)
+            .await;
+        for line in [
+            "would drop 2 events of acme.orders.a at acme/app: type hmac.d, starting with d1",
+            "would move 1 event of acme.orders.a from acme/app to acme/new",
+            "2 events would be sent, and 2 dropped",
+        ] {
+            assert_contains(&output, line);
+        }
+        site.run(&format!("parked retry {options} --plan none"), 1)
+            .await;
+    }
+
+    old.mock.recover();
+    let plan = site.json("parked retry --all --dry-run").await["plan"].take();
+    site.run(
+        &format!(
+            "parked retry --all --wait --plan {}",
+            plan.as_str().unwrap()
+        ),
+        0,
+    )
+    .await;
+    new.assert_receives(&["acme m1"]).await;
+    old.assert_receives(&["acme k1"]).await;
+    client.until_parked("acme", 0).await;
+}
+
+#[tokio::test]
+async fn a_retry_drops_and_moves_the_events_that_its_dry_run_has_named() {
+    let site = site_with("");
+    assert_dry_run_is_what_happens(&site, &site.serve().await).await;
+}
+
+#[tokio::test]
+async fn a_process_without_a_worker_names_the_same_events() {
+    let database = Postgres::shared().database().await.unwrap();
+    let site =
+        site_with(&(fleet_config(&database.url) + "[worker]\nadmin_listen = '127.0.0.1:0'\n"));
+    site.run("migrate", 0).await;
+    let gateway = Gateway::launch(site.command("serve --role gateway"), site.path()).await;
+    let _worker = Worker::spawn(site.command("serve --role worker"), site.path())
+        .await
+        .unwrap();
+    assert_dry_run_is_what_happens(&site, &gateway).await;
+}
+
+#[tokio::test]
+async fn events_without_a_route_count_only_if_the_new_routes_drop_them() {
+    let application = Application::start().await;
+    let site = site_with("");
+    let gateway = site.serve().await;
+    let client = Client::for_gateway(&gateway);
+    onboard(client, &application).await;
+    client
+        .expect("DELETE tenants/acme/routes/all", json!({}), 204)
+        .await;
+    for id in ["k1", "f1", "k2"] {
+        send_typed(&gateway, id).await;
+    }
+    client.until_parked("acme", 3).await;
+    assert_eq!(rerouting(client).await, Value::Null);
+
+    client
+        .create(
+            "acme/routes/all",
+            json!({ "to": ["app"], "when": "body.note == 'k'" }),
+        )
+        .await;
+    let expected = json!([{ "type": "hmac.f", "count": 1, "first": "f1" }]);
+    assert_eq!(rerouting(client).await, expected);
+    retry(client, "", 200).await;
+    application.assert_receives(&["acme k1", "acme k2"]).await;
+}
+
+#[tokio::test]
+async fn a_corrected_filter_that_excludes_a_parked_event_drops_it() {
+    let application = Application::start().await;
+    let site = site_with("");
+    let gateway = site.serve().await;
+    let client = Client::for_gateway(&gateway);
+    onboard(client, &application).await;
+    let set_filter = async |when: &str| {
+        let route = json!({ "to": ["app"], "when": when });
+        client
+            .expect("PUT tenants/acme/routes/all", route, 200)
+            .await;
+    };
+    set_filter("body.note + 1 > 0").await;
+    for id in ["f1", "k1"] {
+        send_typed(&gateway, id).await;
+    }
+    client.until_parked("acme", 2).await;
+    set_filter("body.note == 'k'").await;
+    let expected = json!([{ "type": "hmac.f", "from": "acme/app", "count": 1, "first": "f1" }]);
+    assert_eq!(rerouting(client).await, expected);
+    retry(client, "", 200).await;
+    application.assert_receives(&["acme k1"]).await;
+}
+
+#[tokio::test]
+async fn a_tenant_token_does_not_learn_the_name_of_a_global_successor() {
+    let application = Application::start().await;
+    application.mock.reject_if(|_| Some("rejected"));
+    let site = site_with("");
+    let gateway = site.serve().await;
+    let client = Client::for_gateway(&gateway);
+    onboard(client, &application).await;
+    send_typed(&gateway, "m1").await;
+    client.until_parked("acme", 1).await;
+    assert!(
+        site.reload(
+            &gateway,
+            &(API_CONFIG.to_owned() + &global_destination_config(&application))
+        )
+        .await
+    );
+    client
+        .expect("DELETE tenants/acme/routes/all", json!({}), 204)
+        .await;
+    assert_eq!(rerouting(client).await[0]["to"], json!(["archive"]));
+
+    let settings = json!({ "name": "dev", "role": "tenant", "tenant": "acme" });
+    let token = client.expect("POST tokens", settings, 201).await;
+    let request = json!({ "action": "retry", "filter": {} }).to_string();
+    let line = format!("{RETRY}?dry_run=true");
+    let page = client
+        .send(
+            token["secret"].as_str().unwrap(),
+            &line,
+            request.into(),
+            200,
+        )
+        .await;
+    assert_eq!(
+        page["items"][0]["rerouting"]["events"][0]["to"],
+        json!(["acme/(global)"])
+    );
+}
