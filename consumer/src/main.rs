@@ -4,8 +4,8 @@
 use std::process::ExitCode;
 
 use clap::Parser;
-use hookgate_consumer::cli::Cli;
-use hookgate_consumer::failpoint;
+use hookgate_delivery::failpoint;
+use hookgate_worker::cli::Cli;
 use mimalloc::MiMalloc;
 
 /// The same allocator as in the gateway. Programs that use the library choose their own.

@@ -155,9 +155,6 @@ pub enum Command {
     /// Run a proxy in front of a gateway and save each raw delivery as a file for `record send` and `plugin test`
     #[command(after_help = help::RECORD)]
     Record(record::RecordCommand),
-    /// The earlier name of `record send`
-    #[command(hide = true, after_help = help::RECORD_SEND)]
-    Replay(WithJson<record::send::SendRecordedCommand>),
     /// List the built-in providers and those in the plugin directory
     #[command(after_help = help::PROVIDERS)]
     Providers(providers::ProvidersCommand),
@@ -234,7 +231,6 @@ pub fn run(command: Command, out: &mut dyn Write, err: &mut dyn Write) -> u8 {
         Command::Send(command) => send::run(&command, out, err),
         Command::Listen(command) => listen::run(&command, out, err),
         Command::Record(command) => record::run(&command, out, err),
-        Command::Replay(command) => record::send::run(&command, out, err),
         Command::Providers(command) => exit_code(providers::run(&command, out), err),
         Command::Completions(command) => {
             report_result(command.run(Cli::command(), out).map(|()| EXIT_OK), err)

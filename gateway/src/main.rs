@@ -7,7 +7,6 @@ use std::process::ExitCode;
 use clap::Parser;
 use hookgate::cli::{self, Cli, JsonLines};
 use hookgate_process::log::{LogFormat, LogSettings};
-use hookgate_telemetry::target;
 use mimalloc::MiMalloc;
 
 /// In measurements, mimalloc used a fifth less CPU time per delivery than the glibc allocator.
@@ -60,7 +59,6 @@ fn start_log(format: LogFormat) {
         default_filter: "info",
         show_target: true,
         json_context: true,
-        modules: target::MODULES,
     };
     if let Some(warning) = settings.init() {
         tracing::warn!("{warning}");

@@ -207,7 +207,7 @@ does gateway check
 does systemctl restart hookgate
 is "active inactive"
 does is_parked gateway
-does gateway parked replay --all
+does gateway parked retry --wait --all
 within received 2
 does dpkg --purge hookgate
 [ ! -e /etc/hookgate ] && [ -s /var/lib/hookgate/parking/parking.redb ] || wrong "a purge left the configuration, or deleted the data"

@@ -23,9 +23,6 @@ use hookgate_process::clock::SharedClock;
 use hookgate_process::clock::skew::ClockSkew;
 use rustls::ClientConfig;
 
-/// The released log target, which filters and queries depend on. It differs from the module path.
-const LOG_TARGET: &str = "hookgate::aws";
-
 /// The resolution of the HTTP `Date` header.
 const DATE_RESOLUTION: Duration = Duration::from_secs(1);
 
@@ -96,7 +93,7 @@ impl AwsHttpClient {
         if roots.is_empty()
             && let Err(error) = tls::try_system_roots()
         {
-            tracing::warn!(target: LOG_TARGET, %error, "no root certificates were found: TLS connections to AWS will fail");
+            tracing::warn!(%error, "no root certificates were found: TLS connections to AWS will fail");
         }
         let tls = tls::client_config(roots);
         Self {

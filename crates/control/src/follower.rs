@@ -25,9 +25,6 @@ use crate::metrics::ControlMetrics;
 use crate::model::former_accounts::FormerAccounts;
 use replica::Replica;
 
-/// The log target of this module and its submodules.
-const LOG_TARGET: &str = "hookgate_control::follower";
-
 /// The time between checks if nobody waits for one.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 

@@ -60,7 +60,6 @@ pub struct Breaker {
     changed: Notify,
     waiting: ProbeQueue,
     /// Delays attempts after a 429 response.
-    #[doc(hidden)]
     pub throttle: Throttle,
     is_growing: bool,
     /// A random number that identifies the series of `deliveries`.
@@ -89,7 +88,6 @@ struct Interruptions {
 pub struct AttemptPermit<'a> {
     breaker: &'a Breaker,
     /// The throttle's permit for the same attempt.
-    #[doc(hidden)]
     pub throttle: ThrottlePermit<'a>,
     is_probe: bool,
     is_new: bool,
@@ -114,7 +112,6 @@ impl Breaker {
     }
 
     /// Creates a closed breaker whose cooldown grows from [`FIRST_COOLDOWN`] to `limits.rest`.
-    #[doc(hidden)]
     pub fn with_growing_cooldown(limits: Limits) -> Self {
         let fixed_breaker = Self::new(limits);
         Self {
@@ -125,19 +122,16 @@ impl Breaker {
     }
 
     /// Returns the number of events that the destination has accepted.
-    #[doc(hidden)]
     pub fn deliveries(&self) -> u64 {
         self.deliveries.load(Relaxed)
     }
 
     /// Returns the number that distinguishes this breaker from others.
-    #[doc(hidden)]
     pub fn id(&self) -> u64 {
         self.id
     }
 
     /// Returns the total time for which the destination has been paused.
-    #[doc(hidden)]
     pub fn time_paused(&self) -> Duration {
         let interruptions = self.interruptions();
         interruptions.ended_pauses
@@ -148,7 +142,6 @@ impl Breaker {
     }
 
     /// Returns how long the circuit has been open or paused, or `None` if it is closed.
-    #[doc(hidden)]
     pub fn time_open(&self) -> Option<Duration> {
         self.is_open()
             .then(|| self.interruptions().opened_at)?
@@ -167,13 +160,11 @@ impl Breaker {
     }
 
     /// Returns whether any attempts have to wait for the circuit, or for the destination's `Retry-After`.
-    #[doc(hidden)]
     pub fn is_blocking(&self) -> bool {
         self.is_open() || self.throttle.is_held()
     }
 
     /// Like [`Self::is_blocking`], for the attempts of one tenant.
-    #[doc(hidden)]
     pub fn blocks(&self, tenant: &str) -> bool {
         self.is_open() || self.throttle.is_tenant_held(tenant)
     }
@@ -184,7 +175,6 @@ impl Breaker {
     }
 
     /// Makes attempts wait for [`Self::resume`].
-    #[doc(hidden)]
     pub fn pause(&self) {
         let mut times = self.interruptions();
         times.paused_at.get_or_insert_with(Instant::now);
@@ -203,7 +193,6 @@ impl Breaker {
     }
 
     /// Closes the circuit without waiting for a probe.
-    #[doc(hidden)]
     pub fn close_circuit(&self) {
         let mut times = self.interruptions();
         let length = times.paused_at.take().map(|since| since.elapsed());
@@ -272,12 +261,6 @@ impl Breaker {
             }
         }
     }
-
-    /// Former name of [`Self::acquire`].
-    #[deprecated(note = "renamed to `acquire`")]
-    pub async fn leave(&self) -> AttemptPermit<'_> {
-        self.acquire().await
-    }
 }
 
 impl AttemptPermit<'_> {
@@ -288,13 +271,11 @@ impl AttemptPermit<'_> {
     }
 
     /// Returns whether the attempt probes an open circuit or a hold.
-    #[doc(hidden)]
     pub fn is_probe(&self) -> bool {
         self.is_probe || self.throttle.is_probe()
     }
 
     /// Returns false if the circuit has opened, or a pause or a hold has begun, since the permit was given.
-    #[doc(hidden)]
     pub fn is_valid(&self) -> bool {
         let is_stopped = if self.is_probe {
             self.breaker.is_paused()
@@ -305,7 +286,6 @@ impl AttemptPermit<'_> {
     }
 
     /// Reports that the destination accepted the event.
-    #[doc(hidden)]
     pub fn delivered(self) {
         self.breaker.deliveries.fetch_add(1, Relaxed);
         self.breaker.newly_failed.store(0, Relaxed);

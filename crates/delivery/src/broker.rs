@@ -56,25 +56,21 @@ pub trait Broker: Send + Sync + 'static {
     fn pull(&self, max: usize) -> impl Future<Output = Result<Vec<Pulled>, BrokerError>> + Send;
 
     /// Returns the highest number of messages that one pull can return.
-    #[doc(hidden)]
     fn max_batch_size(&self) -> usize {
         BATCH_SIZE
     }
 
     /// Returns how long a deletion may wait for others, with which it would share a commit.
-    #[doc(hidden)]
     fn max_deletion_delay(&self) -> Duration {
         Duration::ZERO
     }
 
     /// Returns whether the queue implements [`Self::pull_except`]. The SQS protocol has no such request.
-    #[doc(hidden)]
     fn can_skip_tenants(&self) -> bool {
         false
     }
 
     /// Like [`Self::pull`], but does not wait, and returns no messages of these tenants.
-    #[doc(hidden)]
     fn pull_except(
         &self,
         _max: usize,

@@ -19,20 +19,15 @@ use crate::outcome::{FailedAttempt, Failure, ResponseCapture};
 use crate::processed::Processed;
 
 /// The parts of an HTTP request that a template has made, apart from the body.
-#[doc(hidden)]
 #[derive(Default)]
 pub struct TemplatedHead {
     /// The text to append to the destination's URL.
-    #[doc(hidden)]
     pub path: Option<String>,
     /// The additional headers.
-    #[doc(hidden)]
     pub headers: http::HeaderMap,
     /// A buffer that the request uses instead of a copy, if the event's body borrows from it.
-    #[doc(hidden)]
     pub shared_body: bytes::Bytes,
     /// The event's context, if it has kept signatures that a body template has removed and may have copied.
-    #[doc(hidden)]
     pub signed_context: Option<Box<hookgate_message::Context<'static>>>,
 }
 
@@ -60,7 +55,6 @@ pub trait Deliver: Send + Sync + 'static {
     }
 
     /// Like [`Self::try_deliver`], and keeps the response if the destination has one.
-    #[doc(hidden)]
     fn try_deliver_capturing(
         &self,
         event: &Received<'_>,
@@ -70,7 +64,6 @@ pub trait Deliver: Send + Sync + 'static {
     }
 
     /// Like [`Self::try_deliver_capturing`], with the path and headers of a template.
-    #[doc(hidden)]
     fn try_deliver_templated(
         &self,
         event: &Received<'_>,
@@ -81,11 +74,9 @@ pub trait Deliver: Send + Sync + 'static {
     }
 
     /// Makes the next attempt use a new connection, because the host name may now refer to another server.
-    #[doc(hidden)]
     fn reconnect(&self) {}
 
     /// Returns whether each attempt holds a copy of the body, which then counts against the worker's memory.
-    #[doc(hidden)]
     fn copies_body(&self) -> bool {
         false
     }
@@ -125,7 +116,6 @@ pub type Turn<'a> = (AttemptPermit<'a>, Option<SemaphorePermit<'a>>);
 
 impl<D: Deliver> Destination<D> {
     /// Waits until the concurrency limit, the rate limit and the circuit breaker allow an attempt.
-    #[doc(hidden)]
     pub async fn turn(&self, order: ProbeOrder) -> Turn<'_> {
         let (permit, slot) = match self.call.pace() {
             Some(pace) => pace.turn(&self.breaker, order).await,
@@ -138,14 +128,12 @@ impl<D: Deliver> Destination<D> {
     }
 
     /// Returns whether the destination's rate limit is low.
-    #[doc(hidden)]
     pub fn has_low_rate(&self) -> bool {
         self.call.pace().is_some_and(Pace::is_slow)
     }
 
     /// Calls the destination, regardless of its limits and its circuit breaker. A panic is caught and treated as a
     /// permanent failure of this event.
-    #[doc(hidden)]
     pub async fn send(
         &self,
         event: &Received<'_>,
@@ -169,7 +157,6 @@ impl<D: Deliver> Destination<D> {
     }
 
     /// Makes one attempt for a sender with one tenant, and reports its result to the circuit breaker.
-    #[doc(hidden)]
     pub async fn attempt(
         &self,
         event: &Received<'_>,

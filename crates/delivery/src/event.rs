@@ -55,7 +55,6 @@ impl Event {
     }
 
     /// Replaces the leading digits of a new event's position, because the sequence numbers of two queues are not comparable.
-    #[doc(hidden)]
     pub fn set_epoch(&mut self, epoch: u64) {
         let sequence_suffix = self.sequence.get(15..).unwrap_or_default();
         self.sequence = format!("{epoch:015}{sequence_suffix}");
@@ -72,7 +71,6 @@ impl Event {
     }
 
     /// Returns whether the body is a pointer to the payload store.
-    #[doc(hidden)]
     pub fn is_large(&self) -> bool {
         self.message.object().is_some()
     }
@@ -80,12 +78,6 @@ impl Event {
     /// Returns the idempotency key, which identifies the event across receives.
     pub fn idempotency_key(&self) -> &str {
         &self.effect
-    }
-
-    /// The former name of [`Self::idempotency_key`].
-    #[deprecated(note = "renamed to `idempotency_key`")]
-    pub fn known_by(&self) -> &str {
-        self.idempotency_key()
     }
 
     /// Returns the value of a message attribute.

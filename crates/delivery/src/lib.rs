@@ -10,6 +10,7 @@ pub mod failpoint;
 pub mod guard;
 pub mod history;
 pub mod item;
+pub mod log_target;
 pub mod outcome;
 pub mod parking;
 #[cfg(feature = "postgres")]

@@ -79,28 +79,21 @@ pub struct FailedAttempt {
     /// The class and description of the failure.
     pub failure: Failure,
     /// When the failure counts toward the limit on attempts.
-    #[doc(hidden)]
     pub counting: Counting,
     /// Set only by HTTP destinations.
-    #[doc(hidden)]
     pub cause: Option<FailureCause>,
     /// Set if a step before the destination has failed.
-    #[doc(hidden)]
     pub step: Option<ReshapeStep>,
     /// Whether the attempt has delivered further items of the event before it failed.
-    #[doc(hidden)]
     pub has_advanced: bool,
     /// False if the event was rejected before the destination was contacted, so the failure says nothing about it.
-    #[doc(hidden)]
     pub is_from_destination: bool,
     /// Whether the destination or the refetched API responded with 429.
-    #[doc(hidden)]
     pub is_rate_limited: bool,
 }
 
 impl FailedAttempt {
     /// Creates the failure of an HTTP request.
-    #[doc(hidden)]
     pub fn http(failure: Failure, counting: Counting, cause: FailureCause) -> Self {
         Self {
             failure,
@@ -122,7 +115,6 @@ impl FailedAttempt {
 
     /// Creates the failure to connect to a database. No event can cause it, so it never counts as an attempt, even if
     /// another event's success has closed the circuit in the meantime.
-    #[doc(hidden)]
     pub fn unreachable(failure: Failure) -> Self {
         Self {
             counting: Counting::Never,
@@ -131,7 +123,6 @@ impl FailedAttempt {
     }
 
     /// Puts `prefix` before the description.
-    #[doc(hidden)]
     #[must_use]
     pub fn prefixed(mut self, prefix: &str) -> Self {
         self.reason_mut().insert_str(0, prefix);
@@ -156,7 +147,6 @@ impl FailedAttempt {
     }
 
     /// Attributes the failure to a step before the destination.
-    #[doc(hidden)]
     #[must_use]
     pub fn in_step(self, step: ReshapeStep) -> Self {
         Self {
@@ -170,7 +160,6 @@ impl FailedAttempt {
     }
 
     /// Creates the failure of an event that was rejected before the destination was contacted.
-    #[doc(hidden)]
     pub fn unsent(failure: Failure) -> Self {
         Self {
             is_from_destination: false,
@@ -199,29 +188,22 @@ impl From<Failure> for FailedAttempt {
 }
 
 /// A destination's response to one attempt, for the history.
-#[doc(hidden)]
 #[derive(Debug, Default)]
 pub struct ResponseCapture {
     /// Whether the start of the body is captured.
-    #[doc(hidden)]
     pub wants_body: bool,
     /// The status, if there was a response.
-    #[doc(hidden)]
     pub status: Option<StatusCode>,
     /// The body without the destination's credentials, if it is wanted.
-    #[doc(hidden)]
     pub body: MaskedText,
     /// Whether a database skipped the event, because it had already processed its idempotency key.
-    #[doc(hidden)]
     pub is_repeat: bool,
     /// Whether no request was made, because an operator has skipped the event's remaining items.
-    #[doc(hidden)]
     pub is_unsent: bool,
 }
 
 impl ResponseCapture {
     /// Creates an empty capture.
-    #[doc(hidden)]
     pub fn new(wants_body: bool) -> Self {
         Self {
             wants_body,

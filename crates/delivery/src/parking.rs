@@ -87,7 +87,6 @@ pub struct FailureRecord {
 
 impl FailureRecord {
     /// Combines the failure of a retry with the earlier failure of the same event.
-    #[doc(hidden)]
     #[must_use]
     pub fn after(self, earlier: Option<&Self>) -> Self {
         Self {
@@ -120,7 +119,6 @@ pub struct ParkedEvent {
 
 impl ParkedEvent {
     /// Returns the record of an event that has not failed, and whose message has not been deleted yet.
-    #[doc(hidden)]
     pub fn waiting(event: Event, done: Vec<String>, now: u64) -> Self {
         Self {
             event,

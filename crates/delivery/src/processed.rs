@@ -107,10 +107,8 @@ fn format_in_days(time: Duration) -> String {
 #[derive(Clone)]
 pub struct Processed {
     /// The table that holds the rows.
-    #[doc(hidden)]
     pub table: Arc<dyn ProcessedTable>,
     /// The destination's name in the rows.
-    #[doc(hidden)]
     pub destination: String,
 }
 

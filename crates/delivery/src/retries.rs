@@ -241,7 +241,6 @@ pub fn expiry_message(destination: &Destination<impl Deliver>, error: &str) -> S
 
 impl FailureRecord {
     /// Returns whether the event ran out of time, and was neither rejected nor out of attempts.
-    #[doc(hidden)]
     pub fn is_expiry(&self) -> bool {
         self.error.starts_with(MAX_AGE_PREFIX) || self.error.starts_with(RETENTION_PREFIX)
     }

@@ -23,17 +23,14 @@ pub enum ConfiguredDestination {
     /// An SQS queue.
     Queue(Box<sqs::Queue>),
     /// A Kafka topic.
-    #[doc(hidden)]
     Kafka(Box<kafka::Kafka>),
     /// A destination whose secrets cannot be used.
-    #[doc(hidden)]
     Unavailable(Box<unavailable::Unavailable>),
 }
 
 impl ConfiguredDestination {
     /// Checks access without delivering an event. Returns the kind's configuration key and the result, or `None` if
     /// the kind has no such check.
-    #[doc(hidden)]
     pub async fn check(&self) -> Option<(&'static str, Result<(), Failure>)> {
         Some(match self {
             Self::Queue(queue) => ("queue", queue.check().await),
@@ -45,7 +42,6 @@ impl ConfiguredDestination {
     }
 
     /// Tries the AWS action that delivers, if there is one, without an event.
-    #[doc(hidden)]
     pub async fn probe(&self) -> Option<Probes> {
         match self {
             Self::Queue(queue) => Some(Box::pin(queue.probe()).await),

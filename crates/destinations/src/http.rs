@@ -6,7 +6,6 @@
 
 mod error;
 pub(crate) mod lazy_client;
-#[doc(hidden)]
 pub mod loops;
 pub mod oauth2;
 mod response;
@@ -113,7 +112,6 @@ impl Http {
     }
 
     /// Creates a destination with the options that only a configuration can set.
-    #[doc(hidden)]
     pub fn with_options(
         mut settings: HttpSettings,
         secrets: Vec<Secret>,
@@ -160,7 +158,6 @@ impl Http {
     }
 
     /// Replaces the rate limit of the settings by a minimum time between requests.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_interval(mut self, interval: Duration) -> Self {
         self.pace = self.pace.with_interval(interval);
@@ -168,7 +165,6 @@ impl Http {
     }
 
     /// Returns the URL's scheme, host and port. Its path and query may contain a token.
-    #[doc(hidden)]
     pub fn origin(&self) -> String {
         let url = &self.settings.url;
         let authority = url.authority().map_or("", |value| value.as_str());
@@ -176,7 +172,6 @@ impl Http {
     }
 
     /// Also keeps the query of a path's template out of error messages.
-    #[doc(hidden)]
     pub fn redact_query(&mut self, path: &str) {
         self.masker
             .add_query(path.split_once('?').unwrap_or_default().1);
@@ -184,7 +179,6 @@ impl Http {
 
     /// Also masks the URL's path, the fixed headers and the literal text of `templates`, for a destination whose settings are
     /// hidden from some readers of its responses.
-    #[doc(hidden)]
     pub fn mask_settings<'a>(&mut self, templates: impl IntoIterator<Item = &'a str>) {
         self.masker.add_path(self.settings.url.path());
         let headers = self
@@ -214,13 +208,11 @@ impl Http {
     }
 
     /// Returns whether requests are signed.
-    #[doc(hidden)]
     pub fn is_signed(&self) -> bool {
         self.forwarding.is_signed
     }
 
     /// Makes one attempt, and returns the status of a successful response.
-    #[doc(hidden)]
     pub async fn send(
         &self,
         event: &Received<'_>,
@@ -238,7 +230,6 @@ impl Http {
     }
 
     /// Gets a resource of at most `limit` bytes. `path` is appended to the URL.
-    #[doc(hidden)]
     pub async fn get(&self, path: &str, limit: usize) -> Result<Response<Bytes>, FailedAttempt> {
         let request = || {
             let mut request =
@@ -354,7 +345,6 @@ impl Http {
     }
 
     /// Builds the request for an event, apart from its access token.
-    #[doc(hidden)]
     pub fn request(&self, event: &Received<'_>, templated: &TemplatedHead) -> BuiltRequest {
         let base = match &templated.path {
             Some(path) => append_target(&self.base_target(), path)?,

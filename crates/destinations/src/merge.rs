@@ -68,7 +68,6 @@ pub struct Merge {
 
 impl Merge {
     /// Creates a destination without connecting to its target.
-    #[doc(hidden)]
     pub fn new(settings: MergeSettings) -> Self {
         Self {
             pace: Pace::new(settings.max_events.saturating_mul(2), 0)
@@ -79,13 +78,11 @@ impl Merge {
     }
 
     /// Returns the SQL for the destination's table.
-    #[doc(hidden)]
     pub fn statements(&self) -> &Statements {
         &self.settings.statements
     }
 
     /// Checks that a batch could be written, without changing anything.
-    #[doc(hidden)]
     pub async fn check(&self) -> Result<(), Failure> {
         let MergeSettings {
             target,

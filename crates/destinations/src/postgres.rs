@@ -47,7 +47,6 @@ pub struct PostgresSettings {
 pub struct Postgres {
     processed: Processed,
     /// The connection pool.
-    #[doc(hidden)]
     pub database: Database,
     function: Option<String>,
     inbox: bool,
@@ -61,7 +60,6 @@ pub struct Postgres {
 
 impl Postgres {
     /// Creates a destination without connecting to its database.
-    #[doc(hidden)]
     pub fn new(settings: PostgresSettings) -> Self {
         let concurrency = settings
             .max_concurrent
@@ -100,7 +98,6 @@ impl Postgres {
     }
 
     /// Replaces the rate limit of the settings by a minimum time between requests.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_interval(mut self, interval: Duration) -> Self {
         self.pace = self.pace.with_interval(interval);
@@ -108,7 +105,6 @@ impl Postgres {
     }
 
     /// Checks that the schema, the privileges and the function exist. Does not call the function.
-    #[doc(hidden)]
     pub async fn check(&self) -> Result<(), Failure> {
         self.database.maintain(self.check_rights()).await
     }

@@ -84,7 +84,6 @@ impl QueueRole {
 
 impl Queue {
     /// Creates a relay's destination. A worker also calls [`Self::for_worker`].
-    #[doc(hidden)]
     pub fn new(url: &str, timeout: Duration, pace: Pace, proxy: Option<Proxy>) -> Self {
         Self {
             settings: QueueSettings::at(url, Duration::ZERO)
@@ -99,7 +98,6 @@ impl Queue {
     }
 
     /// Makes this the worker's destination with the given name, which includes the tenant if one owns it.
-    #[doc(hidden)]
     #[must_use]
     pub fn for_worker(self, destination: &str) -> Self {
         let destination = destination.to_owned();
@@ -141,7 +139,6 @@ impl Queue {
     }
 
     /// Checks that the queue exists and is accessible.
-    #[doc(hidden)]
     pub async fn check(&self) -> Result<(), Failure> {
         let request = self
             .client()

@@ -29,8 +29,6 @@ use super::storage::entry::{Counters, LogEntry};
 use super::storage::frame::decode;
 use super::{Embedded, WriteOperation, WriteResult, writer_stopped_error};
 
-const LOG_TARGET: &str = "hookgate::embedded::consume";
-
 /// The maximum number of messages that one transaction deletes or moves for one request.
 pub(super) const MAX_PER_TRANSACTION: usize = 2_000;
 
@@ -236,7 +234,6 @@ impl WriteBatch<'_, '_> {
         }
         for (sequence, entry) in dead {
             tracing::warn!(
-                target: LOG_TARGET,
                 sequence,
                 receives = entry.receive.receives,
                 "a message was moved to the dead-letter queue: it was received \
@@ -351,7 +348,6 @@ impl WriteBatch<'_, '_> {
         }
         if let (Some(first), Some(last)) = (expired.first(), expired.last()) {
             tracing::error!(
-                target: LOG_TARGET,
                 queue = queue.name(),
                 messages = expired.len(),
                 first,

@@ -27,8 +27,6 @@ use super::storage::error::FileError;
 use super::storage::layout::{DataFile, remove_file, replace_file, sync_directory};
 use super::storage::log::Log;
 
-const LOG_TARGET: &str = "hookgate::embedded::file";
-
 pub(crate) const MARKER_FILE: &str = "FORMAT";
 /// The name of the file that identifies the queue.
 pub const IDENTITY: &str = "IDENTITY";
@@ -182,7 +180,7 @@ impl DataDirectory {
         let old_path = self.path.join(DATABASE_FILE);
         let new_path = self.path.join(LOG_DIRECTORY);
         let marker_path = self.path.join(MIGRATION_MARKER);
-        tracing::info!(target: LOG_TARGET, path = %old_path.display(), "checking the database before its migration to format 2");
+        tracing::info!(path = %old_path.display(), "checking the database before its migration to format 2");
         // An interrupted copy may have filled the disk, and opening the old database can need space.
         self.remove_copy()?;
         // This also locks out earlier releases, which do not know the file `LOCK`.
@@ -206,7 +204,6 @@ impl DataDirectory {
         self.finish_migration()?;
         let [messages, dead_letters] = copy.queues.counts();
         tracing::info!(
-            target: LOG_TARGET,
             messages,
             dead_letters,
             "the database was migrated to format 2, which earlier releases cannot open"

@@ -71,8 +71,6 @@ pub use error::DatabaseOpenError;
 pub use file::{needs_migration, probe_directory};
 pub use sequence::last_sequence;
 
-const LOG_TARGET: &str = "hookgate::embedded";
-
 /// The capacity of the channel to the writer thread. When it is full, callers wait in their own tasks.
 const WRITER_CHANNEL_CAPACITY: usize = 1024;
 
@@ -196,7 +194,7 @@ impl Embedded {
             .then(|| DiskReserve::open(directory))
             .transpose();
         let reserve = reserve.unwrap_or_else(|error| {
-            tracing::warn!(target: LOG_TARGET, %error, "disk space could not be reserved: a full disk will stop consumers too");
+            tracing::warn!(%error, "disk space could not be reserved: a full disk will stop consumers too");
             None
         });
         let (writer, requests) = mpsc::channel(WRITER_CHANNEL_CAPACITY);

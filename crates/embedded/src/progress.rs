@@ -6,9 +6,6 @@ use std::time::{Duration, Instant};
 
 use hookgate_backend::failpoint;
 
-/// The released log target of messages about opening the database.
-pub(super) const LOG_TARGET: &str = "hookgate::embedded::file";
-
 const REPORT_INTERVAL: Duration = Duration::from_secs(2);
 
 pub(super) struct Progress {
@@ -35,7 +32,7 @@ impl Progress {
         if self.logged_at.elapsed() >= REPORT_INTERVAL {
             self.logged_at = Instant::now();
             let percent = (self.done * 100 / self.total.max(1)).min(100);
-            tracing::info!(target: LOG_TARGET, percent, "{}", self.task);
+            tracing::info!(percent, "{}", self.task);
         }
     }
 }
@@ -45,7 +42,7 @@ pub(super) fn log_while<T>(task: &str, work: impl FnOnce() -> T) -> T {
     let started = Instant::now();
     let log = || {
         let elapsed_seconds = started.elapsed().as_secs();
-        tracing::info!(target: LOG_TARGET, elapsed_seconds, "{task}");
+        tracing::info!(elapsed_seconds, "{task}");
     };
     report_while(REPORT_INTERVAL, log, || {
         failpoint::here(failpoint::INSIDE_LONG_TASK);

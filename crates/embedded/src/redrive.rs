@@ -14,9 +14,6 @@ use tokio::time::{MissedTickBehavior, interval};
 use super::consume::{ConsumeOperation, ConsumeResult, consume_result};
 use super::{Embedded, WriteOperation, WriteRequest};
 
-/// The released log target, which filters and queries depend on. It differs from the module path.
-const LOG_TARGET: &str = "hookgate::embedded::moves";
-
 /// The maximum number of messages moved per second (SQS API reference, StartMessageMoveTask: 500).
 const MAX_PER_SECOND: u32 = 500;
 
@@ -163,7 +160,7 @@ impl RunningMove {
             Ok(ConsumeResult::Removed(moved)) => Some(moved),
             Ok(_) => None,
             Err(error) => {
-                tracing::error!(target: LOG_TARGET, %error, "dead letters could not be moved");
+                tracing::error!(%error, "dead letters could not be moved");
                 None
             }
         }

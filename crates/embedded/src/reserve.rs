@@ -14,8 +14,6 @@ use hookgate_process::clock::{Deadline, SharedClock};
 use rustix::fs::{FallocateFlags, fallocate, fstatvfs};
 use rustix::process::{Resource, getrlimit};
 
-const LOG_TARGET: &str = "hookgate::embedded::reserve";
-
 const RESERVE_FILE: &str = "RESERVE";
 
 /// The minimum size of the reserve, in bytes, which holds a copy of one segment and a checkpoint. On a small disk the reserve
@@ -92,12 +90,11 @@ impl DiskReserve {
             || self.available_space() < self.size + margin_bytes + bytes;
         match (self.is_full, is_full) {
             (false, true) => tracing::error!(
-                target: LOG_TARGET,
                 hint = "free some space, or let consumers empty the queue",
                 "the disk is full: new events get 503, but consumers can continue"
             ),
             (true, false) => {
-                tracing::info!(target: LOG_TARGET, "the disk has enough space for new events again");
+                tracing::info!("the disk has enough space for new events again");
             }
             _ => {}
         }

@@ -33,8 +33,6 @@ use super::storage::log::Log;
 use super::{SharedDatabase, WriteOperation, WriteRequest, WriteResult, WriteResultSender};
 use space::Maintenance;
 
-const LOG_TARGET: &str = "hookgate::embedded::writer";
-
 /// The maximum number of requests in one commit, and the size of its messages after which it takes no more.
 const MAX_BATCH_SIZE: usize = 256;
 const BATCH_BYTES: u64 = 2 << 20;
@@ -108,7 +106,6 @@ impl Writer {
         let run = move || {
             if catch_unwind(AssertUnwindSafe(|| self.run(&mut requests))).is_err() {
                 tracing::error!(
-                    target: LOG_TARGET,
                     "the embedded store's writer failed; the next start checks the file"
                 );
                 std::process::abort();
@@ -238,14 +235,14 @@ impl Writer {
         };
         match reopen() {
             Ok(opened) => {
-                tracing::warn!(target: LOG_TARGET, "the database is open again");
+                tracing::warn!("the database is open again");
                 (self.log, self.mark) = self.context.publish(opened);
                 self.log.preallocates = false;
                 self.closed = None;
                 Ok(())
             }
             Err(error) => {
-                tracing::error!(target: LOG_TARGET, %error, "the database cannot be opened again");
+                tracing::error!(%error, "the database cannot be opened again");
                 closed.cooldown = Some(Deadline::start(&self.context.clock, REOPEN_AFTER));
                 closed.reason = error.to_string();
                 Err(error.to_string())
@@ -263,7 +260,7 @@ impl Writer {
         database.store(None);
         // The process may stop before it reopens the database, which tries this again.
         let _ = self.log.truncate();
-        tracing::error!(target: LOG_TARGET, %error, "a commit failed; nothing of it was acknowledged");
+        tracing::error!(%error, "a commit failed; nothing of it was acknowledged");
         self.maintenance = Maintenance::default();
         let mut closed = ClosedState {
             reason: error.to_string(),
@@ -333,7 +330,7 @@ impl Writer {
         if self.log.counters != counters_before
             && let Err(error) = self.mark.set(self.log.counters)
         {
-            tracing::warn!(target: LOG_TARGET, %error, "the last sequence number could not be written to the SEQUENCE file");
+            tracing::warn!(%error, "the last sequence number could not be written to the SEQUENCE file");
         }
         Ok(Committed { results, receives })
     }

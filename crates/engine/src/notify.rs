@@ -16,6 +16,7 @@ use std::time::Duration;
 
 use hookgate_delivery::clock::{milliseconds, wall_ms};
 use hookgate_delivery::destination::Deliver;
+use hookgate_delivery::log_target;
 use hookgate_delivery::parking::backlog::key::AddReason;
 use hookgate_delivery::parking::backlog::record::BacklogId;
 use hookgate_delivery::parking::{Parking, ParkingError};
@@ -130,7 +131,7 @@ impl<'a, D: Deliver, P: Parking> Notifier<'a, D, P> {
         if let Some(Err(error)) = runtime.grace_expired.run_until_cancelled(poll_future).await
             && let Some(line) = work.telemetry.parking_error_permit("notifications")
         {
-            tracing::warn!(target: "hookgate_consumer::work", %error, left_out = line.suppressed, "notifications wait until the parking store recovers");
+            tracing::warn!(target: log_target::EVENTS, %error, left_out = line.suppressed, "notifications wait until the parking store recovers");
         }
     }
 

@@ -32,17 +32,16 @@ pub(crate) mod testing;
 pub(crate) mod unpark;
 pub(crate) mod without_backlog;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
 use backlog::{BacklogRuntime, BacklogWorker};
-use hookgate_delivery::backoff::Backoff;
 use hookgate_delivery::breaker::Breaker;
-use hookgate_delivery::destination::{Deliver, Destinations};
-use hookgate_delivery::event::Event;
+use hookgate_delivery::destination::Deliver;
+use hookgate_delivery::log_target;
 use hookgate_delivery::parking::kept::KeptBodies;
-use hookgate_delivery::parking::{FailureRecord, Parking, ParkingError};
+use hookgate_delivery::parking::{Parking, ParkingError};
 use hookgate_rates::SharedRates;
 use items::ItemSender;
 use large::LargeBodies;
@@ -52,12 +51,8 @@ use tokio_util::sync::CancellationToken;
 
 use crate::limits::Limits;
 use crate::routing::Routing;
-use crate::routing::route::{Route, RouteIndex};
 use crate::routing::tenant::{TenantRouting, is_held};
 use crate::telemetry::Telemetry;
-
-/// The released log target of this module and its submodules.
-const LOG_TARGET: &str = "hookgate_consumer::work";
 
 /// The exclusive right to process an event. Losing the lease interrupts waiting, but not an attempt in progress.
 pub trait WorkLease: Sync {
@@ -89,23 +84,7 @@ pub struct Waiting<'a> {
     pub breaker: &'a Breaker,
 }
 
-/// The destinations, routes and shared state needed to process events.
-pub struct Work<D, P> {
-    /// The destinations to which events can be delivered.
-    pub destinations: Destinations<D>,
-    /// The rules that select each event's destinations.
-    pub routes: Vec<Route>,
-    /// The store for parked events and delivery progress.
-    pub parking: Arc<P>,
-    /// The retry policy for failed attempts.
-    pub backoff: Backoff,
-    /// The worker's metrics and readiness state.
-    pub telemetry: Arc<Telemetry>,
-    /// Cancelled to start shutdown. It interrupts waiting, but not attempts in progress.
-    pub stop: CancellationToken,
-}
-
-/// The state that all deliveries of a worker share. This is [`Work`] in a form that can be reloaded.
+/// The state that all deliveries of a worker share.
 pub struct Processor<D, P> {
     /// The current destinations and routes.
     pub routing: LiveRouting<D>,
@@ -127,18 +106,7 @@ pub struct Processor<D, P> {
 
 impl<D: Deliver, P: Parking> Processor<D, P> {
     /// Creates a processor without a payload store.
-    pub fn new(work: Work<D, P>, limits: &Limits) -> Self {
-        let routing = Routing::new(
-            work.destinations,
-            BTreeMap::new(),
-            RouteIndex::new(work.routes),
-            work.backoff,
-        );
-        Self::with_routing(routing, work.parking, work.telemetry, work.stop, limits)
-    }
-
-    /// Like [`Self::new`], with a routing that may have filters and transforms.
-    pub fn with_routing(
+    pub fn new(
         routing: Routing<D>,
         parking: Arc<P>,
         telemetry: Arc<Telemetry>,
@@ -233,11 +201,11 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
             match routing.get(name) {
                 Some(new) if std::ptr::eq(old, &raw const **new) => {}
                 Some(_) => {
-                    tracing::info!(target: LOG_TARGET, destination = name, "a destination has new settings or secrets");
+                    tracing::info!(target: log_target::EVENTS, destination = name, "a destination has new settings or secrets");
                 }
                 None => {
                     tracing::warn!(
-                        target: LOG_TARGET, destination = name,
+                        target: log_target::EVENTS, destination = name,
                         "a destination was removed: events that are waiting for it will be parked"
                     );
                     self.telemetry.remove_destination(name);
@@ -299,17 +267,4 @@ pub enum WorkOutcome {
     },
     /// The event was parked for all destinations.
     Parked,
-}
-
-impl<D: Deliver, P: Parking> Work<D, P> {
-    /// Stores a failed event, parks its key and logs the failure. `done` lists the destinations that have received the
-    /// event.
-    pub async fn park(
-        &self,
-        event: &Event,
-        failed: FailureRecord,
-        done: Vec<String>,
-    ) -> Result<(), ParkingError> {
-        parked::park(&*self.parking, &self.telemetry, event, failed, done).await
-    }
 }

@@ -10,6 +10,7 @@ use std::time::Duration;
 use hookgate_delivery::broker::{Broker, BrokerError};
 use hookgate_delivery::clock::wall_ms;
 use hookgate_delivery::destination::Deliver;
+use hookgate_delivery::log_target;
 use hookgate_delivery::parking::backlog::parked::ParkedScope;
 use hookgate_delivery::parking::view::ParkedView;
 use hookgate_delivery::parking::{Parking, ParkingError};
@@ -17,9 +18,6 @@ use hookgate_delivery::processed::{Horizon, Processed};
 use tokio::time::sleep;
 
 use crate::processing::Processor;
-
-/// The released log target.
-const LOG_TARGET: &str = "hookgate_consumer::prune";
 
 const PRUNE_INTERVAL: Duration = Duration::from_hours(1);
 
@@ -47,7 +45,7 @@ impl<B: Broker, D: Deliver, P: Parking> Pruner<'_, B, D, P> {
         let horizon = match self.observed_horizon().await {
             Ok(seen) => seen,
             Err(error) => {
-                tracing::warn!(target: LOG_TARGET, error, "processed events are not pruned yet");
+                tracing::warn!(target: log_target::WORKER, error, "processed events are not pruned yet");
                 return false;
             }
         };
@@ -119,7 +117,7 @@ pub async fn tables(tables: &[Processed], seen: &Horizon) -> bool {
     for Processed { table, destination } in tables {
         if let Some(reason) = table.ttl_error(seen) {
             tracing::warn!(
-                target: LOG_TARGET,
+                target: log_target::WORKER,
                 destination,
                 reason,
                 "processed events are kept for longer than `processed_ttl`"
@@ -128,11 +126,11 @@ pub async fn tables(tables: &[Processed], seen: &Horizon) -> bool {
         match table.prune(destination, seen).await {
             Ok(0) => {}
             Ok(rows) => {
-                tracing::info!(target: LOG_TARGET, destination, rows, "processed events were pruned");
+                tracing::info!(target: log_target::WORKER, destination, rows, "processed events were pruned");
             }
             Err(error) => {
                 all_succeeded = false;
-                tracing::warn!(target: LOG_TARGET, destination, %error, "processed events are not pruned yet");
+                tracing::warn!(target: log_target::WORKER, destination, %error, "processed events are not pruned yet");
             }
         }
     }

@@ -25,6 +25,7 @@ use heartbeats::Heartbeats;
 use hookgate_delivery::broker::{Broker, Pulled, RETRY_DELAY, Receipt};
 use hookgate_delivery::destination::Deliver;
 use hookgate_delivery::failpoint;
+use hookgate_delivery::log_target;
 use hookgate_delivery::parking::Parking;
 use hookgate_delivery::parking::rate_reports::{ProcessGroup, ReportExchange};
 use hookgate_process::signals::StopSignals;
@@ -40,11 +41,8 @@ use crate::notify::Notifier;
 use crate::processing::backlog::AbortTasks;
 use crate::processing::backlog::patience::PendingMessages;
 use crate::processing::pipeline::{Delivery, record_acknowledgement};
-use crate::processing::{Processor, Work, WorkLease as _};
+use crate::processing::{Processor, WorkLease as _};
 use crate::prune::Pruner;
-
-/// The released log target.
-const LOG_TARGET: &str = "hookgate_consumer::engine";
 
 /// The maximum number of concurrent pulls. Each pull that returns a full batch raises the current limit by one. Any
 /// other result resets the limit to one.
@@ -95,18 +93,7 @@ pub struct Engine<B, D, P> {
 
 impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
     /// Creates an engine. If `dead` is given, the messages of that dead-letter queue are moved to the parking store.
-    pub fn new(broker: B, dead: Option<B>, work: Work<D, P>, limits: Limits) -> Arc<Self> {
-        Self::with_processor(
-            broker,
-            dead,
-            Arc::new(Processor::new(work, &limits)),
-            limits,
-        )
-    }
-
-    /// Like [`Self::new`], with a processor that the caller can reload.
-    #[doc(hidden)]
-    pub fn with_processor(
+    pub fn new(
         broker: B,
         dead: Option<B>,
         work: Arc<Processor<D, P>>,
@@ -131,7 +118,6 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
     }
 
     /// Creates an engine for a separate queue of the same worker. It has in-flight limits of its own.
-    #[doc(hidden)]
     pub fn for_queue(&self, name: &str, broker: B, dead: Option<B>) -> Arc<Self> {
         let budget = InFlightBudget::new(&self.limits, Arc::clone(&self.work.telemetry));
         Arc::new(Self {
@@ -150,7 +136,6 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
     }
 
     /// Prunes `processed_events` periodically. Never returns.
-    #[doc(hidden)]
     pub async fn prune(self: Arc<Self>, others: Vec<Arc<Self>>) {
         let engines = std::iter::once(&self).chain(&others);
         let pruner = Pruner {
@@ -162,7 +147,7 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
         pruner.run().await;
     }
 
-    /// Processes events until the `stop` token of [`Work`] is cancelled. In-flight events then finish or are released
+    /// Processes events until the `stop` token of [`Processor`] is cancelled. In-flight events then finish or are released
     /// to the queue.
     pub async fn run(self: &Arc<Self>) {
         self.run_with(&[]).await;
@@ -171,7 +156,6 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
     /// Like [`Self::run`], and also consumes the queues of `others`, which [`Self::for_queue`] has created.
     ///
     /// The future's type is erased. Otherwise a program that spawns it exceeds the compiler's recursion limit.
-    #[doc(hidden)]
     pub fn run_with<'a>(self: &'a Arc<Self>, others: &'a [Arc<Self>]) -> BoxFuture<'a, ()> {
         Box::pin(self.run_and_drain(others))
     }
@@ -225,7 +209,7 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
             () = too_late => self.grace_expired.cancel(),
         }
         tracing::warn!(
-            target: LOG_TARGET,
+            target: log_target::WORKER,
             "the shutdown grace period expired: unfinished messages will be redelivered"
         );
         // Releasing messages must not delay shutdown if the queue is unresponsive.
@@ -235,7 +219,7 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
     /// Processes the messages of the queue and its dead-letter queue until the worker stops.
     async fn consume(self: &Arc<Self>) {
         if !self.work.routing.may_receive() {
-            tracing::info!(target: LOG_TARGET, "the worker leaves the queue to other consumers until a route exists");
+            tracing::info!(target: log_target::WORKER, "the worker leaves the queue to other consumers until a route exists");
             self.work.telemetry.set_ready();
             let first_route = self.work.routing.wait_until_may_receive();
             if self
@@ -321,11 +305,11 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
         telemetry.pulled(pull_result.is_ok());
         if let Err(error) = &pull_result {
             if let Some(line) = telemetry.queue_outage.failed("pull") {
-                tracing::warn!(target: LOG_TARGET, %error, left_out = line.suppressed, "no messages could be pulled");
+                tracing::warn!(target: log_target::WORKER, %error, left_out = line.suppressed, "no messages could be pulled");
             }
             sleep(RETRY_DELAY).await;
         } else if let Some(failures) = telemetry.queue_outage.succeeded() {
-            tracing::info!(target: LOG_TARGET, failures, "the queue works again");
+            tracing::info!(target: log_target::WORKER, failures, "the queue works again");
         }
         (pull_result.unwrap_or_default(), started_at)
     }
@@ -429,7 +413,7 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
                 work.telemetry.receipt_lost();
                 if let Some(line) = work.telemetry.queue_outage.failed("lost") {
                     tracing::warn!(
-                        target: LOG_TARGET,
+                        target: log_target::WORKER,
                         id = event.id(),
                         left_out = line.suppressed,
                         "a message could not be deleted in time: it will be redelivered, and completed deliveries are \

@@ -264,6 +264,16 @@ impl<D: Deliver> Routing<D> {
         }
     }
 
+    /// Combines global destinations that get events unchanged with routes that have no filters.
+    pub fn plain(destinations: Destinations<D>, routes: Vec<Route>, backoff: Backoff) -> Self {
+        Self::new(
+            destinations,
+            BTreeMap::new(),
+            RouteIndex::new(routes),
+            backoff,
+        )
+    }
+
     /// Returns a routing that knows only the names of its destinations, for a dry run in a process without a worker. It assumes
     /// that a worker has seen the removal of any other destination.
     pub fn outline(routes: RouteIndex, destinations: HashSet<String>) -> Self {

@@ -50,20 +50,16 @@ pub struct Telemetry {
     registry: Registry,
     metrics: Metrics,
     /// 1 while the parking store is not the one that the worker started with.
-    #[doc(hidden)]
     pub parking_lost: Gauge,
     pub(crate) notifications: notifications::NotificationFeed,
     is_ready: AtomicBool,
     parking_outage: OutageLog,
     pub(crate) queue_outage: OutageLog,
     /// Records the steps of events.
-    #[doc(hidden)]
     pub history: WorkerHistory,
     /// Starts the span of each attempt. By default, nothing is traced.
-    #[doc(hidden)]
     pub start_span: trace::StartSpan,
     /// Counts the failures of the payload store.
-    #[doc(hidden)]
     pub payload_errors: Counter,
 }
 
@@ -84,7 +80,6 @@ fn set_parked([keys, events, oldest]: [&Gauge; 3], amount: ParkedTotals, now: u6
 
 impl Telemetry {
     /// Creates the telemetry of a worker that also serves the metrics of its history and its traces.
-    #[doc(hidden)]
     pub fn standalone(history: Arc<dyn HistorySink>, metrics: RecorderMetrics) -> Self {
         let mut telemetry = Self::with_history(history);
         metrics.register(&mut telemetry.registry);
@@ -93,7 +88,6 @@ impl Telemetry {
     }
 
     /// Creates the telemetry of a worker that shares its process's recorder, whose metrics are served elsewhere.
-    #[doc(hidden)]
     pub fn with_history(recorder: Arc<dyn HistorySink>) -> Self {
         let mut registry = Registry::with_prefix("hookgate_worker");
         let metrics = Metrics::new(&mut registry);
@@ -139,7 +133,6 @@ impl Telemetry {
     }
 
     /// Counts a delivery attempt by its outcome. Returns the value of the `result` label.
-    #[doc(hidden)]
     pub fn attempted(
         &self,
         destination: &str,
@@ -180,7 +173,6 @@ impl Telemetry {
     }
 
     /// Counts an event that reached `retry.max_age`, or that the queue would soon have deleted.
-    #[doc(hidden)]
     pub fn expired(&self, destination: &str) {
         let labels = DestinationLabels::new(destination);
         self.metrics.events_expired.get_or_create(&labels).inc();
@@ -204,7 +196,6 @@ impl Telemetry {
     }
 
     /// Creates the gauges of a destination's backlog, which stand at zero while it is empty.
-    #[doc(hidden)]
     pub fn include_backlog(&self, destination: &str) {
         let labels = DestinationLabels::new(destination);
         drop(self.metrics.backlog_events.get_or_create(&labels));
@@ -243,7 +234,6 @@ impl Telemetry {
     }
 
     /// Counts a reload. The label's values are those of the gateway's metric.
-    #[doc(hidden)]
     pub fn reloaded(&self, is_applied: bool) {
         let result = if is_applied { "taken" } else { "refused" };
         self.metrics.reload_refused.set((!is_applied).into());
@@ -254,7 +244,6 @@ impl Telemetry {
     }
 
     /// Sets the number of destinations whose current secrets cannot be used.
-    #[doc(hidden)]
     pub fn unavailable_destinations(&self, count: usize) {
         self.metrics
             .destinations_unavailable
@@ -329,7 +318,6 @@ impl Telemetry {
     }
 
     /// Sets the outbox gauges. A destination without rows is reported only if it is in `known`.
-    #[doc(hidden)]
     pub fn outbox<'a>(
         &self,
         known: impl Iterator<Item = &'a String>,
@@ -360,7 +348,6 @@ impl Telemetry {
     }
 
     /// Returns the number of parked keys, the number of parked events, and the age of the oldest key in seconds.
-    #[doc(hidden)]
     pub fn parked_gauges(&self) -> [u64; 3] {
         [
             &self.metrics.parked_keys,
@@ -433,13 +420,11 @@ impl Telemetry {
     }
 
     /// Sets the number of running replay jobs.
-    #[doc(hidden)]
     pub fn replay_jobs(&self, count: usize) {
         self.metrics.replay_jobs.set(gauge_value(count));
     }
 
     /// Counts the outcome of a replayed event at one destination.
-    #[doc(hidden)]
     pub fn replay_event(&self, outcome: &'static str) {
         self.metrics
             .replay_events
@@ -470,7 +455,6 @@ impl Telemetry {
     }
 
     /// `is_open` is `None` if the destination has no `refetch`.
-    #[doc(hidden)]
     pub fn refetch_circuit(&self, destination: &str, is_open: Option<bool>) {
         let gauges = &self.metrics.refetch_circuit_open;
         let labels = DestinationLabels::new(destination);

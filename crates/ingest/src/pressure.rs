@@ -28,8 +28,6 @@ use crate::storage::StorageLedger;
 use depth::DepthGate;
 use shares::FairShares;
 
-const LOG_TARGET: &str = "hookgate::pressure";
-
 /// The thresholds at which new events are rejected.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PressureLimits {
@@ -297,7 +295,6 @@ impl Pressure {
                     .observe(total, by_tenant, &self.limits, self.now())
                 {
                     tracing::info!(
-                        target: LOG_TARGET,
                         depth = total,
                         level = level.name(),
                         "the queue's pressure changed"
@@ -306,7 +303,7 @@ impl Pressure {
                 self.telemetry.set_queue_depth(depth);
             }
             Some(Err(error)) => {
-                tracing::warn!(target: LOG_TARGET, %error, "the queue's depth could not be read");
+                tracing::warn!(%error, "the queue's depth could not be read");
             }
             None => self.depth.record_missing_reading(self.now()),
         }
@@ -322,7 +319,6 @@ impl Pressure {
                 Ok(depth) => {
                     if let Some(level) = gate.observe(depth, None, &self.limits, self.now()) {
                         tracing::info!(
-                            target: LOG_TARGET,
                             queue,
                             depth,
                             level = level.name(),
@@ -332,7 +328,7 @@ impl Pressure {
                     self.telemetry.set_separate_queue_depth(queue, depth);
                 }
                 Err(error) => {
-                    tracing::warn!(target: LOG_TARGET, queue, %error, "the queue's depth could not be read");
+                    tracing::warn!(queue, %error, "the queue's depth could not be read");
                 }
             }
         }

@@ -40,8 +40,6 @@ use signature::Signer;
 pub use operations::queue_url;
 pub use signature::{AccessKeys, key_id};
 
-const LOG_TARGET: &str = "hookgate::http::sqs";
-
 /// The maximum size of a request body, in bytes. Ten receipt handles, or the names of all attributes, need far less.
 const MAX_BODY_BYTES: usize = 256 << 10;
 
@@ -139,7 +137,7 @@ impl<C: Consume> SqsHandler<C> {
         let target = target.and_then(|target| target.to_str().ok()?.strip_prefix(TARGET_PREFIX));
         let operation = target.filter(|_| head.method == Method::POST);
         let operation = operation.ok_or_else(SqsError::unknown_operation)?;
-        tracing::debug!(target: LOG_TARGET, consumer = signer.id, operation, "consumer request");
+        tracing::debug!(consumer = signer.id, operation, "consumer request");
         let call = SqsCall {
             queues: &*self.queues,
             base: format!("{}://{}", self.scheme, signature::host(&head)),

@@ -41,9 +41,3 @@ pub use message::{MAX_ATTRIBUTES, MAX_BROKER_ID, MAX_MESSAGE, Message, MessageEr
 pub use pointer::{MAX_LARGE_BODY, ObjectDigest, ObjectLocation, POINTER_VERSION};
 pub use received::{ReadError, Received};
 pub use text::{NONCHARACTERS, is_queue_text};
-
-/// Former name of [`escape`].
-#[deprecated(note = "renamed to `escape`")]
-pub mod harmless {
-    pub use crate::escape::{line, lines};
-}

@@ -23,7 +23,6 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use backlog_tables::BacklogTables;
 use database::ParkingFile;
-#[doc(hidden)]
 pub use database::ParkingSnapshot;
 use hookgate_delivery::event::Event;
 use hookgate_delivery::failpoint;
@@ -73,7 +72,6 @@ impl FileParking {
 
     /// Opens the database for a command. Never creates the file, because the worker could not write to a file created
     /// by root. Opening read-only is fast for any file size, unless the worker was killed.
-    #[doc(hidden)]
     pub fn open_for_command(directory: &Path, writes: bool) -> Result<Self, ParkingError> {
         marker::expect_not_lost(directory)?;
         if let Some(empty) = ParkingFile::in_memory_if_missing(directory)? {
@@ -89,7 +87,6 @@ impl FileParking {
     }
 
     /// Begins a read transaction for a backup. This method may block.
-    #[doc(hidden)]
     pub fn snapshot(&self) -> Result<ParkingSnapshot, ParkingError> {
         self.file.snapshot()
     }

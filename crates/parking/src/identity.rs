@@ -5,6 +5,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use hookgate_delivery::log_target;
 use hookgate_delivery::parking::ParkingError;
 use hookgate_delivery::parking::backlog::settings::STORE_ID;
 
@@ -123,7 +124,7 @@ impl AnyParking {
             self.assign_id(None).await?;
             if !matches!(self, Self::File(_)) {
                 tracing::warn!(
-                    target: "hookgate_consumer::worker",
+                    target: log_target::WORKER,
                     "the parking store had no id, so it is new, was emptied, or comes from release 0.3.0\n\
                      hint: unless this is the first start or an upgrade, its backlogs, parked events and pauses are \
                      lost; check [parking], or restore it from the database's backup"

@@ -35,9 +35,6 @@ pub(super) mod bindings {
 use bindings::hookgate::provider::source::Level;
 use bindings::hookgate::provider::types as wit;
 
-/// The released log target, which filters and queries depend on. It differs from the module path.
-const LOG_TARGET: &str = "hookgate::plugin::host";
-
 pub(super) use hookgate_net::body::coding::{DecodeError, decoded, decompress_gzip};
 pub(super) use verdict::convert_verdict;
 
@@ -175,8 +172,7 @@ impl CallState {
         if let Some(line) = self.setup.acquire_permit().filter(|_| !delivery.is_nil()) {
             let suppressed_lines = line.suppressed;
             tracing::info!(
-                target: LOG_TARGET,
-                 %source, %delivery, %reason, left_out = suppressed_lines,
+                %source, %delivery, %reason, left_out = suppressed_lines,
                 "the body is not decoded, so the event id, type and ordering key cannot be read from it"
             );
         }

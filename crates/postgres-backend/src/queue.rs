@@ -26,8 +26,6 @@ use content::{EncodedMessage, MAX_MESSAGES_PER_SEND};
 use maintenance::Maintenance;
 use position::{Positions, StoredPositions};
 
-const LOG_TARGET: &str = "hookgate::queue::postgres";
-
 /// The number of statements that add messages at the same time. With more, batches are smaller and cost more per message.
 pub(crate) const MAX_WRITERS: usize = 2;
 

@@ -16,8 +16,6 @@ use tokio_postgres_rustls::MakeRustlsConnect;
 
 use crate::settings::{DatabaseSettings, format_host};
 
-const LOG_TARGET: &str = "hookgate::postgres";
-
 /// The server's function that warns of a cancelled wait for the standbys. Unlike the message, its name is not translated.
 const STANDBY_WAIT_ROUTINE: &str = "SyncRepWaitForLSN";
 
@@ -135,7 +133,9 @@ pub(crate) async fn serve(mut socket: ServerSocket) {
     while let Some(Ok(message)) = poll_fn(|context| socket.poll_message(context)).await {
         if matches!(message, AsyncMessage::Notice(notice) if notice.routine() == Some(STANDBY_WAIT_ROUTINE))
         {
-            tracing::warn!(target: LOG_TARGET, "a commit's wait for the standby was cancelled, so its result is unknown");
+            tracing::warn!(
+                "a commit's wait for the standby was cancelled, so its result is unknown"
+            );
             return;
         }
     }

@@ -2,7 +2,6 @@
 
 mod context;
 mod directives;
-mod filter;
 mod format;
 
 use std::io::{self, IsTerminal as _};
@@ -10,7 +9,6 @@ use std::io::{self, IsTerminal as _};
 use tracing_subscriber::prelude::*;
 
 pub use context::LogContext;
-pub use filter::{FilterModules, LogFilter};
 pub use format::{JsonFormat, TextFormat};
 
 /// The format of log lines.
@@ -36,8 +34,6 @@ pub struct LogSettings<'a> {
     /// If true, JSON lines use [`JsonFormat`], which adds the [`LogContext`]. Otherwise they use the standard format of
     /// `tracing-subscriber`.
     pub json_context: bool,
-    /// The modules that a filter can name instead of a target.
-    pub modules: FilterModules,
 }
 
 impl LogSettings<'_> {
@@ -51,7 +47,7 @@ impl LogSettings<'_> {
         let read_variable = |name: &str| std::env::var_os(name);
         let (filter, warning) =
             directives::read(self.variables, self.default_filter, read_variable);
-        let registry = tracing_subscriber::registry().with(LogFilter::new(filter, self.modules));
+        let registry = tracing_subscriber::registry().with(filter);
         let layer = tracing_subscriber::fmt::layer()
             .log_internal_errors(true)
             .with_writer(io::stderr)

@@ -48,8 +48,6 @@ use record::UnexpectedReply;
 
 pub use settings::{Password, RedisOpenError, RedisSettings, RedisTimeouts};
 
-const LOG_TARGET: &str = "hookgate::store::redis";
-
 /// The resolution of the server time in script replies.
 const CLOCK_RESOLUTION: Duration = Duration::from_millis(1);
 
@@ -123,9 +121,9 @@ impl RedisStore {
         }
         for finding in rest {
             if finding.severity == FindingSeverity::Warning {
-                tracing::warn!(target: LOG_TARGET, "{finding}");
+                tracing::warn!("{finding}");
             } else {
-                tracing::info!(target: LOG_TARGET, "{finding}");
+                tracing::info!("{finding}");
             }
         }
         Ok(store)

@@ -15,9 +15,6 @@ use hookgate_process::log::{LogPermit, LogRateLimit};
 
 use super::OutcomeLabel;
 
-/// The released log target, which filters and queries depend on. It differs from the module path.
-const LOG_TARGET: &str = "hookgate::telemetry::lines";
-
 /// The lines per second and the burst size for one source and rejection kind. This is enough to debug a misconfigured
 /// provider.
 const LIMITER_QUOTA: Quota = quota(1, 10);
@@ -186,7 +183,7 @@ pub(super) async fn summarize(lines: &LogBudget) {
     loop {
         minutes.tick().await;
         if let Some(sum) = lines.summarize() {
-            tracing::info!(target: LOG_TARGET, "in the last minute: {sum}");
+            tracing::info!("in the last minute: {sum}");
         }
     }
 }

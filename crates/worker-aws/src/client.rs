@@ -48,7 +48,6 @@ impl ClientSettings<'_> {
     }
 
     /// Like [`Self::config`], with `aws.proxy`.
-    #[doc(hidden)]
     pub async fn config_with_proxy(self, proxy: Option<Proxy>) -> SdkConfig {
         let limits = CallLimits {
             connect: CONNECT_TIMEOUT,

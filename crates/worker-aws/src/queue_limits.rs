@@ -3,11 +3,9 @@
 use std::time::Duration;
 
 use hookgate_delivery::broker::MAX_VISIBILITY_TIMEOUT;
+use hookgate_delivery::log_target;
 
 use crate::sqs::{Redrive, Sqs};
-
-/// The log target of the worker's startup.
-const LOG_TARGET: &str = "hookgate_consumer::worker";
 
 /// The number of worker restarts that a waiting event should survive without reaching the dead-letter queue.
 const TOLERATED_RESTARTS: u64 = 10;
@@ -18,7 +16,7 @@ pub async fn warn_of_early_dead_letters(queue: Sqs, max_age: Duration) {
         && redrive.max_receives < required_receives(max_age)
         && let Some(problem) = too_few_receives(redrive, Some(max_age))
     {
-        tracing::warn!(target: LOG_TARGET, problem, "the queue's receive limit is too low");
+        tracing::warn!(target: log_target::WORKER, problem, "the queue's receive limit is too low");
     }
 }
 

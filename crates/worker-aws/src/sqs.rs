@@ -81,7 +81,6 @@ impl QueueSettings {
     }
 
     /// Returns the value of `AWS_REGION`, unless the URL contains a region.
-    #[doc(hidden)]
     pub fn ambient_region(url: &str) -> Option<String> {
         std::env::var("AWS_REGION")
             .ok()
@@ -90,7 +89,6 @@ impl QueueSettings {
 
     /// Returns the configuration of the queue's client. The SDK rejects a custom endpoint if the environment selects
     /// FIPS or dual-stack endpoints, so only one of the two is kept.
-    #[doc(hidden)]
     pub fn client_config(&self, shared: &SdkConfig) -> aws_sdk_sqs::Config {
         let mut config = aws_sdk_sqs::config::Builder::from(shared);
         let is_selected = shared.use_fips() == Some(true) || shared.use_dual_stack() == Some(true);
@@ -148,7 +146,6 @@ impl Sqs {
     }
 
     /// Like [`Self::new`], with `aws.proxy`.
-    #[doc(hidden)]
     pub async fn with_proxy(
         settings: QueueSettings,
         key: Option<AccessKey>,

@@ -10,13 +10,14 @@ use hookgate_config::problem::nearest_name_hint;
 use hookgate_delivery::breaker::{Breaker, state_name};
 use hookgate_delivery::clock::wall_ms;
 use hookgate_delivery::destination::{Deliver, Destinations};
+use hookgate_delivery::log_target;
 use hookgate_delivery::parking::backlog::settings::BacklogSettings;
 use hookgate_delivery::parking::command::rerouting::TenantRules;
 use hookgate_delivery::parking::command::{Command, RelatedStores, SkipUnit, scope_of};
 use hookgate_delivery::parking::kept::KeptBodies;
 use hookgate_delivery::parking::{Parking, ParkingError};
+use hookgate_engine::processing::Processor;
 use hookgate_engine::processing::backlog::BacklogRuntime;
-use hookgate_engine::processing::{Processor, Work};
 use hookgate_engine::routing::Routing;
 use hookgate_engine::routing::state::StoredPause;
 use hookgate_engine::telemetry::Telemetry;
@@ -34,47 +35,15 @@ use tokio_util::sync::CancellationToken;
 
 use crate::error::StartError;
 
-/// The released log target.
-const LOG_TARGET: &str = "hookgate_consumer::admin";
-
 /// The header that every command request must carry. It prevents cross-site requests, because a browser sends a custom
 /// header only after the server has allowed it in a CORS preflight.
-pub const COMMAND_HEADER: &str = "hookgate-command";
+pub(crate) const COMMAND_HEADER: &str = "hookgate-command";
 
 /// The maximum size of a command's request body, in bytes.
 const MAX_COMMAND_BYTES: usize = 64 << 10;
 
 /// The timeout for receiving a command's request body.
 const BODY_TIMEOUT: Duration = Duration::from_secs(10);
-
-/// The HTTP server for a worker's health checks and metrics.
-pub struct Admin<D, P> {
-    /// The worker state that the server reports on.
-    pub work: Arc<Work<D, P>>,
-}
-
-impl<D: Deliver, P: Parking> Admin<D, P> {
-    /// Serves health checks and metrics until the future is dropped.
-    pub async fn serve(self, listener: TcpListener) {
-        serve(listener, move |request| {
-            let work = Arc::clone(&self.work);
-            async move {
-                let routes = AdminRoutes {
-                    stop: &work.stop,
-                    telemetry: &work.telemetry,
-                    destinations: list_destinations(&work.destinations),
-                    parking: Some(&*work.parking),
-                    backlog: None,
-                    kept: None,
-                    rules: None,
-                    source: EVENT_SOURCE_NAME,
-                };
-                routes.respond(&AdminAccess::default(), request).await
-            }
-        })
-        .await;
-    }
-}
 
 /// Binds a listener and passes the bound address to `on_listening`.
 pub(crate) async fn listen(
@@ -98,7 +67,7 @@ pub(crate) async fn serve<F>(
         let stream = match listener.accept().await {
             Ok((stream, _)) => stream,
             Err(error) => {
-                tracing::warn!(target: LOG_TARGET, %error, "cannot accept a connection");
+                tracing::warn!(target: log_target::WORKER, %error, "cannot accept a connection");
                 tokio::time::sleep(Duration::from_millis(50)).await;
                 continue;
             }
@@ -310,9 +279,9 @@ impl<'a, P: Parking> AdminRoutes<'a, P> {
             (None, false) => breaker.resume(),
         }
         if is_paused {
-            tracing::info!(target: LOG_TARGET, destination = name, "an operator has paused a destination");
+            tracing::info!(target: log_target::WORKER, destination = name, "an operator has paused a destination");
         } else {
-            tracing::info!(target: LOG_TARGET, destination = name, "a destination is resumed");
+            tracing::info!(target: log_target::WORKER, destination = name, "a destination is resumed");
         }
         text(
             StatusCode::OK,
@@ -341,7 +310,6 @@ async fn run_parked_command(
 ) -> serde_json::Result<AdminResponse> {
     let command = || serde_json::from_slice::<Command>(body);
     Ok(match path {
-        "/parked" => json_response(command()?.run_recorded(parking, related, wall_ms()).await),
         "/parked/page" => {
             json_response(command()?.page_at(parking, None, related, wall_ms()).await)
         }

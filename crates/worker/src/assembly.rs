@@ -14,6 +14,7 @@ use std::sync::Arc;
 use hookgate_config::problem::Problem;
 use hookgate_delivery::backoff::Backoff;
 use hookgate_delivery::destination::{Deliver, Destinations};
+use hookgate_delivery::log_target;
 use hookgate_engine::limits::Limits;
 use hookgate_engine::routing::route::{Route, RouteIndex};
 use hookgate_engine::routing::{Declaration, Routing};
@@ -35,13 +36,10 @@ pub use crate::error::StartError;
 use crate::local_stores::LocalStores;
 use crate::store_directories::StoreDirectories;
 
-/// The released log target.
-const LOG_TARGET: &str = "hookgate_consumer::worker";
-
 /// The default directory of the parking store.
 pub const DEFAULT_PARKING_DIRECTORY: &str = "parking";
 
-/// The settings and destinations of a worker. Call [`Self::run`] to start it.
+/// The settings and destinations of a worker.
 pub struct Worker<D> {
     /// The queue from which events are received.
     pub queue: QueueSettings,
@@ -98,18 +96,7 @@ pub struct StandaloneWorker<D> {
 }
 
 impl<D: Deliver> Worker<D> {
-    /// Processes events until `stop` is cancelled, then drains. Calls `on_listening` with the admin listener's address.
-    pub async fn run(
-        self,
-        stop: CancellationToken,
-        on_listening: impl FnOnce(SocketAddr),
-    ) -> Result<(), StartError> {
-        let worker = self.with_options(WorkerOptions::default());
-        Box::pin(worker.run(stop, on_listening, |_| async {})).await
-    }
-
     /// Adds the settings that this type has no fields for.
-    #[doc(hidden)]
     pub fn with_options(self, options: WorkerOptions) -> StandaloneWorker<D> {
         StandaloneWorker {
             token_directories: TokenDirectories {
@@ -208,7 +195,8 @@ impl<D: Deliver> StandaloneWorker<D> {
             .unwrap_or_default()
     }
 
-    /// Like [`Worker::run`]. `reload` returns a task that runs for as long as the worker does.
+    /// Processes events until `stop` is cancelled, then drains. Calls `on_listening` with the admin listener's address.
+    /// `reload` returns a task that runs for as long as the worker does.
     pub async fn run<F: Future<Output = ()> + Send + 'static>(
         self,
         stop: CancellationToken,
@@ -221,7 +209,7 @@ impl<D: Deliver> StandaloneWorker<D> {
         ]
         .concat()
         {
-            tracing::warn!(target: LOG_TARGET, hint = problem.hint.as_deref(), "{problem}");
+            tracing::warn!(target: log_target::WORKER, hint = problem.hint.as_deref(), "{problem}");
         }
         // The gateway creates the payload directory, and may run as another user.
         let payloads = self.payload_directory().filter(|path| path.exists());
@@ -229,7 +217,7 @@ impl<D: Deliver> StandaloneWorker<D> {
         let record_directory = self.id_record_directory().map(Path::to_owned);
         let worker = Arc::new(WorkerInstance::open(self.plan, stop, None).await?);
         if let Some(Err(error)) = record_directory.map(|holder| directories.record_in(&holder)) {
-            tracing::warn!(target: LOG_TARGET, %error, "the ids of the history and payload directories cannot be recorded");
+            tracing::warn!(target: log_target::WORKER, %error, "the ids of the history and payload directories cannot be recorded");
         }
         worker.history().configure(self.history);
         let mut tasks = JoinSet::new();

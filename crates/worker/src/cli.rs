@@ -19,8 +19,9 @@ use std::path::{Path, PathBuf};
 use admin_client::forward;
 use clap::{CommandFactory as _, Parser, Subcommand};
 use hookgate_config::problem::Problems;
+use hookgate_delivery::log_target;
 use hookgate_destinations::ConfiguredDestination;
-use hookgate_process::log::{FilterModules, LogFormat, LogSettings};
+use hookgate_process::log::{LogFormat, LogSettings};
 use hookgate_process::signals::StopSignals;
 use http::Method;
 use migrate::MigrateCommand;
@@ -34,9 +35,6 @@ use crate::assembly::StartError;
 use crate::config::reloadable::ReloadableFile;
 use crate::reload::{self, FixedSettings};
 use crate::{config, relay_process};
-
-/// The released log target.
-const LOG_TARGET: &str = "hookgate_consumer::cli";
 
 /// The exit code for success.
 pub const OK: u8 = 0;
@@ -169,10 +167,9 @@ impl Cli {
             default_filter: level,
             show_target: false,
             json_context: false,
-            modules: FilterModules::default(),
         };
         if let Some(warning) = settings.init() {
-            tracing::warn!(target: LOG_TARGET, "{warning}");
+            tracing::warn!(target: log_target::WORKER, "{warning}");
         }
     }
 
@@ -218,7 +215,6 @@ impl Cli {
 }
 
 /// An exit code and the error message to print.
-#[doc(hidden)]
 pub type CommandError = (u8, String);
 
 fn command_failure(error: impl std::fmt::Display) -> CommandError {
@@ -268,13 +264,13 @@ fn run(source: &ConfigSource, out: &mut dyn Write) -> Result<(), CommandError> {
             let migration_outcome = runtime
                 .block_on(postgres.database.settings().migrate())
                 .map_err(command_failure)?;
-            tracing::info!(target: LOG_TARGET, "the schema `hookgate` {migration_outcome}");
+            tracing::info!(target: log_target::WORKER, "the schema `hookgate` {migration_outcome}");
         }
     }
     let queue = worker.queues.events.url.clone();
     let fixed_settings = FixedSettings::new(&worker);
     let on_listening = |at: SocketAddr| {
-        tracing::info!(target: LOG_TARGET, queue, "taking events");
+        tracing::info!(target: log_target::WORKER, queue, "taking events");
         announce_ready(&format!("admin http://{at}"), out);
     };
     let worker_future = worker.run(stop.clone(), on_listening, async |worker| match file {
@@ -294,7 +290,7 @@ fn run_relay(path: &Path, out: &mut dyn Write) -> Result<(), CommandError> {
     log_problems(&loaded.problems);
     let stop = CancellationToken::new();
     let relay_future = relay_process::run(loaded.settings, file, hangup, stop.clone(), |at| {
-        tracing::info!(target: LOG_TARGET, "publishing the outbox");
+        tracing::info!(target: log_target::WORKER, "publishing the outbox");
         announce_ready(&format!("admin http://{at}"), out);
     });
     run_until_signal(runtime, &stop, relay_future)
@@ -302,12 +298,11 @@ fn run_relay(path: &Path, out: &mut dyn Write) -> Result<(), CommandError> {
 
 fn log_problems(problems: &Problems) {
     for problem in problems.iter() {
-        tracing::warn!(target: LOG_TARGET, %problem, hint = problem.hint, "the configuration has a problem");
+        tracing::warn!(target: log_target::WORKER, %problem, hint = problem.hint, "the configuration has a problem");
     }
 }
 
 /// Prints the line with a program's addresses, and tells systemd that the program is ready.
-#[doc(hidden)]
 pub fn announce_ready(addresses: &str, out: &mut dyn Write) {
     let _ = writeln!(out, "ready: {addresses}").and_then(|()| out.flush());
     let _ = sd_notify::notify(&[sd_notify::NotifyState::Ready]);
@@ -323,7 +318,7 @@ fn run_until_signal(
         let mut signals = StopSignals::new().map_err(command_failure)?;
         let second_signal = async {
             signals.next().await;
-            tracing::info!(target: LOG_TARGET, "stopping: finishing or releasing in-flight events");
+            tracing::info!(target: log_target::WORKER, "stopping: finishing or releasing in-flight events");
             stop.cancel();
             signals.next().await;
         };
@@ -334,5 +329,5 @@ fn run_until_signal(
     });
     // A pending DNS lookup must not delay the exit.
     runtime.shutdown_timeout(std::time::Duration::from_secs(1));
-    result.inspect(|()| tracing::info!(target: LOG_TARGET, "stopped"))
+    result.inspect(|()| tracing::info!(target: log_target::WORKER, "stopped"))
 }

@@ -49,7 +49,6 @@ use hookgate_parking::any::ParkingSettings;
 use hookgate_parking::dynamodb::TableSettings;
 use hookgate_payloads::PayloadLocation;
 use hookgate_postgres::DatabaseSettings;
-use hookgate_schema::LimitScope;
 use hookgate_worker_aws::client::AccessKey;
 use hookgate_worker_aws::sqs::QueueSettings;
 use loader::{Loader, SecretSource};
@@ -85,41 +84,6 @@ pub(crate) enum Program {
 
 /// Reads a worker's configuration file, or the environment variable that `env:NAME` names. Blocks while secrets are
 /// fetched from AWS.
-///
-/// [`Worker`] has no fields for `admin.token`, `admin.hosts`, `aws.proxy`, `queue.separate`, `limits.scope`,
-/// `[history]`, `[payloads]`, `when`, `refetch`, `transform`, `template` and `notify_after`. A file that sets them is rejected, so that they are never ignored by mistake.
-pub fn load(path: &Path) -> Result<Loaded, Problems> {
-    load_file(path, |file, loader| {
-        let is_protected = file.admin.token.is_some() || !file.admin.hosts.is_empty();
-        let message = "`token` and `hosts` are not supported by `config::load`\nhint: start the worker with `hookgate-worker run`";
-        loader.reject(KeyPath::new(&["admin"]), is_protected.then_some(message));
-        let message = "this key is not supported by `config::load`\nhint: start the worker with `hookgate-worker run`";
-        loader.reject(
-            KeyPath::new(&["aws", "proxy"]),
-            file.aws.proxy.as_ref().map(|_| message),
-        );
-        loader.reject(
-            KeyPath::new(&["queue", "separate"]),
-            (!file.queue.separate.is_empty()).then_some(message),
-        );
-        loader.reject(
-            KeyPath::new(&["limits", "scope"]),
-            (file.limits.scope == LimitScope::Fleet).then_some(message),
-        );
-        loader.reject(
-            KeyPath::new(&["history"]),
-            file.history.as_ref().map(|_| message),
-        );
-        loader.reject(
-            KeyPath::new(&["payloads"]),
-            file.payloads.as_ref().map(|_| message),
-        );
-        reshape::reject_all(&file, message, loader);
-        Some(read_worker_only(&file, loader)?.0)
-    })
-}
-
-/// Reads a worker's configuration, including the settings that [`Worker`] has no fields for.
 pub(crate) fn load_worker(
     path: &Path,
 ) -> Result<Loaded<StandaloneWorker<ConfiguredDestination>>, Problems> {

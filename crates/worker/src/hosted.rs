@@ -1,6 +1,4 @@
 //! The interface through which the `hookgate` program runs a worker in its own process, from its own file.
-//!
-//! This module is not part of the stable API.
 
 mod parking;
 mod tenants;
@@ -55,7 +53,7 @@ pub mod commands {
     pub use crate::cli::migrate::MigrateOptions;
     pub use crate::cli::parked::credentials::mask as mask_credentials;
     pub use crate::cli::parked::payload::format_payload;
-    pub use crate::cli::parked::{ParkedCommand, ReplayCommand, operator, parse_note};
+    pub use crate::cli::parked::{ParkedCommand, operator, parse_note};
     pub use crate::cli::plan::{PLAN_CHANGED, PlanArgs, plan_id};
     pub use crate::cli::source::{RemoteParking, WorkerLocator};
     pub use crate::cli::test_destination::test_destination;

@@ -17,6 +17,7 @@ use futures_util::future::join_all;
 use hookgate_delivery::backoff::Backoff;
 use hookgate_delivery::destination::{Destination, Destinations};
 use hookgate_delivery::failpoint;
+use hookgate_delivery::log_target;
 use hookgate_delivery::outcome::{FailedAttempt, Failure, ResponseCapture};
 use hookgate_delivery::processed::Horizon;
 use hookgate_delivery::retries::{NextStep, Retries, expiry_message};
@@ -30,9 +31,6 @@ pub(crate) use outbox::Outbox;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout_at};
 use tokio_util::sync::CancellationToken;
-
-/// The released log target.
-const LOG_TARGET: &str = "hookgate_consumer::relay";
 
 /// Extra lease time, which is added twice: once to wait for the destination's limits, and once to commit the lease and
 /// delete the row.
@@ -79,7 +77,7 @@ impl Relay {
         };
         tokio::select! {
             _ = join_all(self.lanes.iter().map(|lane| self.publish(lane))) => {}
-            () = too_late => tracing::warn!(target: LOG_TARGET, "the shutdown grace period expired: unfinished rows will be sent again"),
+            () = too_late => tracing::warn!(target: log_target::WORKER, "the shutdown grace period expired: unfinished rows will be sent again"),
         }
     }
 
@@ -103,7 +101,7 @@ impl Relay {
                     .await;
                 self.telemetry.pulled(lease_result.is_ok());
                 let Ok(rows) = lease_result.inspect_err(
-                    |error| tracing::warn!(target: LOG_TARGET, %error, "the outbox cannot be read"),
+                    |error| tracing::warn!(target: log_target::WORKER, %error, "the outbox cannot be read"),
                 ) else {
                     self.stop.run_until_cancelled(sleep(RETRY_DELAY)).await;
                     continue;
@@ -178,7 +176,7 @@ impl Relay {
         };
         if let Err(error) = update_result {
             tracing::warn!(
-                target: LOG_TARGET,
+                target: log_target::WORKER,
                 %error,
                 position = row.position,
                 "an outbox row could not be updated: it will be sent again when its lease expires"
@@ -216,7 +214,7 @@ impl Relay {
         if retry_delay.is_none() {
             self.telemetry.event("parked");
             tracing::error!(
-                target: LOG_TARGET,
+                target: log_target::WORKER,
                 position,
                 key,
                 destination = name,
@@ -226,14 +224,14 @@ impl Relay {
             );
         } else if matches!(failed.failure, Failure::Gone(_)) {
             tracing::error!(
-                target: LOG_TARGET,
+                target: log_target::WORKER,
                 destination = name,
                 error,
                 "a destination is paused: its rows wait for `hookgate-worker destinations resume`"
             );
         } else {
             tracing::warn!(
-                target: LOG_TARGET,
+                target: log_target::WORKER,
                 position,
                 destination = name,
                 attempts,
@@ -254,7 +252,7 @@ impl Relay {
             let started_at = Instant::now();
             let backlogs_result = self.outbox.backlogs().await;
             if let Ok(backlogs) = backlogs_result.inspect_err(
-                |error| tracing::warn!(target: LOG_TARGET, %error, "the outbox cannot be counted"),
+                |error| tracing::warn!(target: log_target::WORKER, %error, "the outbox cannot be counted"),
             ) {
                 self.telemetry.outbox(self.destinations.keys(), &backlogs);
                 let mut unknown_destinations: Vec<_> = backlogs.into_keys().collect();
@@ -264,7 +262,7 @@ impl Relay {
                     .filter(|name| !reported_destinations.contains(*name))
                 {
                     tracing::warn!(
-                        target: LOG_TARGET,
+                        target: log_target::WORKER,
                         destination,
                         "the outbox has rows for a destination that this relay does not have"
                     );

@@ -18,7 +18,7 @@ use crate::assembly::instance::WorkerInstance;
 use crate::config::reloadable::ReloadableFile;
 use crate::watcher::{self, Reload, ReloadIntervals};
 
-/// The released log target.
+/// A log target that the manual lists.
 const LOG_TARGET: &str = "hookgate_consumer::reload";
 
 /// A running worker or relay.

@@ -17,6 +17,7 @@ use std::time::Duration;
 
 use hookgate_delivery::clock::wall_ms;
 use hookgate_delivery::destination::Deliver;
+use hookgate_delivery::log_target;
 use hookgate_delivery::parking::Parking;
 use hookgate_engine::processing::Processor;
 use hookgate_history::{HistoryError, Recorder, Renewal, Replay, StoreThread};
@@ -29,9 +30,6 @@ use sender::Sender;
 use tokio::task::{Id, JoinSet};
 use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
-
-/// The log target of this module and its submodules.
-const LOG_TARGET: &str = "hookgate_consumer::replays";
 
 /// The interval at which a worker checks for jobs.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -97,7 +95,7 @@ async fn run_job<D: Deliver, P: Parking>(mut job: Job<D, P>) -> EarlierFailures 
     let replay = job.replay.id;
     let request = &job.replay.request;
     tracing::info!(
-        target: LOG_TARGET,
+        target: log_target::WORKER,
         replay,
         who = request.who,
         reason = request.reason,
@@ -110,7 +108,7 @@ async fn run_job<D: Deliver, P: Parking>(mut job: Job<D, P>) -> EarlierFailures 
         job.close(is_sent).await
     };
     if let Err(error) = phases.await {
-        tracing::warn!(target: LOG_TARGET, replay, %error, "a replay job was interrupted, and will continue from its stored progress");
+        tracing::warn!(target: log_target::WORKER, replay, %error, "a replay job was interrupted, and will continue from its stored progress");
     }
     job.failures
 }
@@ -137,7 +135,7 @@ impl<D: Deliver, P: Parking> Scheduler<D, P> {
                 }
                 Err(error) => {
                     if let Some(line) = outage.failed("poll") {
-                        tracing::warn!(target: LOG_TARGET, %error, left_out = line.suppressed, "replay jobs cannot be read");
+                        tracing::warn!(target: log_target::WORKER, %error, left_out = line.suppressed, "replay jobs cannot be read");
                     }
                 }
             }

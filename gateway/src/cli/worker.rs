@@ -33,15 +33,7 @@ use super::{ConfigFile, EXIT_CONFIG, EXIT_FAILED, EXIT_OK, json_report, status};
 const KEYS_PER_RECORD: usize = 100;
 
 /// The subcommands of `parked`.
-#[derive(Debug, Subcommand)]
-pub enum ParkedCommand {
-    /// The subcommands that `hookgate-worker parked` has too
-    #[command(flatten)]
-    Shared(commands::ParkedCommand<ParkingLocation>),
-    /// The former name of `retry --wait`, whose --total-rate is --rate here
-    #[command(hide = true)]
-    Replay(commands::ReplayCommand<ParkingLocation>),
-}
+pub type ParkedCommand = commands::ParkedCommand<ParkingLocation>;
 
 /// The arguments that locate the parking store.
 #[derive(Debug, Args)]
@@ -319,11 +311,7 @@ fn exit_code(result: Result<(), CommandError>, err: &mut dyn Write) -> u8 {
 }
 
 pub(super) fn run_parked(command: &ParkedCommand, out: &mut dyn Write, err: &mut dyn Write) -> u8 {
-    let result = match command {
-        ParkedCommand::Shared(command) => command.run(out, err),
-        ParkedCommand::Replay(command) => command.run(out, err),
-    };
-    exit_code(result, err)
+    exit_code(command.run(out, err), err)
 }
 
 pub(super) fn run_destinations(

@@ -231,54 +231,56 @@ fn logs_with_default_target(module: &Module) -> bool {
     })
 }
 
-/// Returns the log targets that a module defines as constants.
+/// Returns the log targets that a module names.
 fn explicit_log_targets(module: &Module) -> impl Iterator<Item = &str> {
-    let values = module
-        .code
-        .lines()
-        .filter_map(|line| line.strip_suffix("\";")?.split_once(": &str = \""));
-    values
-        .map(|(_, value)| value)
-        .filter(|value| value.starts_with("hookgate") && value.contains("::"))
+    let starts = module.code.match_indices("\"hookgate");
+    let literals = starts.filter_map(|(at, _)| module.code[at + 1..].split('"').next());
+    literals.filter(|text| {
+        text.contains("::")
+            && text
+                .chars()
+                .all(|c| c.is_ascii_lowercase() || ":_".contains(c))
+    })
 }
 
 #[test]
-fn every_released_log_target_still_exists() {
-    let mut targets = BTreeSet::new();
-    for (name, directory) in crates() {
-        for module in modules(&directory) {
-            targets.extend(explicit_log_targets(&module).map(str::to_owned));
-            if logs_with_default_target(&module) {
-                targets.insert(format!("{name}::{}", module.path).replace("::main", ""));
-            }
-        }
-    }
-    let released_targets = include_str!("architecture/log-targets.txt").lines();
-    assert_eq!(
-        targets,
-        released_targets.map(str::to_owned).collect(),
-        "hint: give a moved module a `LOG_TARGET` constant, and add a new target to log-targets.txt"
-    );
-}
-
-#[test]
-fn the_service_and_the_pipeline_log_only_with_documented_targets() {
+fn the_code_names_exactly_the_log_targets_of_the_manual() {
     let manual = include_str!("../../../docs/operations/monitoring.md");
-    for name in ["hookgate_service", "hookgate_ingest"] {
-        for module in modules(&crates()[name]) {
-            let hint = "use a target of `hookgate_telemetry::target`";
+    let rows = manual
+        .lines()
+        .filter_map(|line| line.strip_prefix("| `")?.split_once("` |"));
+    let listed: BTreeSet<_> = rows
+        .map(|(name, _)| name)
+        .filter(|name| name.starts_with("hookgate::"))
+        .collect();
+    let all_modules: Vec<_> = crates()
+        .values()
+        .flat_map(|directory| modules(directory))
+        .collect();
+    let targets = all_modules.iter().flat_map(explicit_log_targets);
+    let named: BTreeSet<_> = targets
+        .filter(|name| !name.starts_with("hookgate_consumer"))
+        .collect();
+    assert_eq!(named, listed);
+}
+
+#[test]
+fn the_service_the_pipeline_and_the_worker_log_only_with_documented_targets() {
+    for name in [
+        "service",
+        "ingest",
+        "engine",
+        "worker",
+        "worker_aws",
+        "parking",
+        "destinations",
+    ] {
+        for module in modules(&crates()[&format!("hookgate_{name}")]) {
             assert!(
                 !logs_with_default_target(&module),
-                "{}: {hint}",
+                "{name}::{}: use a target of `hookgate_telemetry::target` or `hookgate_delivery::log_target`",
                 module.path
             );
         }
-    }
-    let telemetry = modules(&crates()["hookgate_telemetry"]);
-    let module = telemetry.iter().find(|module| module.path == "target");
-    let targets: Vec<_> = explicit_log_targets(module.unwrap()).collect();
-    assert!(!targets.is_empty());
-    for target in targets {
-        assert!(manual.contains(&format!("| `{target}` |")), "{target}");
     }
 }

@@ -366,7 +366,7 @@ async fn a_recording_passes_plugin_test_and_is_replayed_byte_for_byte() {
             "{text}"
         );
     }
-    let (code, text) = run_cli(work_dir, "replay deliveries").await;
+    let (code, text) = run_cli(work_dir, "record send deliveries").await;
     assert_eq!(
         (code, text.matches("hookgate claims forget").count()),
         (0, 3),
@@ -377,7 +377,7 @@ async fn a_recording_passes_plugin_test_and_is_replayed_byte_for_byte() {
     gateway.terminate().await.unwrap();
     fs::remove_dir_all(work_dir.join("data")).unwrap();
     let gateway = Gateway::serve(work_dir, &[]).await;
-    let (code, text) = run_cli(work_dir, "replay deliveries").await;
+    let (code, text) = run_cli(work_dir, "record send deliveries").await;
     assert_eq!(
         (code, text.matches("202 Accepted").count()),
         (0, 3),
@@ -447,7 +447,7 @@ async fn an_old_recording_is_signed_again_and_a_forged_one_is_not() {
     )
     .unwrap();
 
-    let (code, text) = run_cli(work_dir, "replay deliveries").await;
+    let (code, text) = run_cli(work_dir, "record send deliveries").await;
     assert_eq!(
         (
             code,
@@ -600,17 +600,26 @@ async fn files_that_cannot_be_replayed_or_tested_are_named_and_nothing_is_sent()
         fs::write(work_dir.join(name), vectors.to_string()).unwrap();
     }
     for (line, words) in [
-        ("replay empty", "empty contains no .json files"),
+        ("record send empty", "empty contains no .json files"),
         (
-            "replay token.json published.json",
+            "record send token.json published.json",
             "published.json contains no recorded delivery",
         ),
-        ("replay wide.json", "wide.json: line 1 is not UTF-8"),
-        ("replay elsewhere.json", "not a path like /in/TENANT/SOURCE"),
-        ("replay secret.key", "the file is not an array of vectors"),
-        ("replay token.json --sign", "only signatures in headers"),
+        ("record send wide.json", "wide.json: line 1 is not UTF-8"),
         (
-            "replay gone.json --sign",
+            "record send elsewhere.json",
+            "not a path like /in/TENANT/SOURCE",
+        ),
+        (
+            "record send secret.key",
+            "the file is not an array of vectors",
+        ),
+        (
+            "record send token.json --sign",
+            "only signatures in headers",
+        ),
+        (
+            "record send gone.json --sign",
             "there is no source `acme/gitlab`",
         ),
         (

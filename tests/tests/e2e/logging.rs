@@ -397,7 +397,7 @@ async fn untrusted_input_is_logged_escaped_redacted_and_bounded() {
 }
 
 #[tokio::test]
-async fn log_lines_keep_their_released_targets_and_can_be_filtered_by_target_or_module() {
+async fn log_lines_can_be_filtered_by_their_documented_targets() {
     let lines = [
         " hookgate::pipeline: rejected",
         " hookgate::cli::serve: stopped",
@@ -407,13 +407,6 @@ async fn log_lines_keep_their_released_targets_and_can_be_filtered_by_target_or_
         ("hookgate::pipeline=info", [true, false]),
         ("hookgate::cli::serve=info", [false, true]),
         ("info,hookgate::cli=off", [true, false]),
-        ("warn,hookgate::service=info", [false, true]),
-        (
-            "hookgate::service,hookgate::service::reload=off",
-            [false, true],
-        ),
-        ("info,hookgate::pipeline::authenticate=warn", [false, true]),
-        ("info,hookgate::pipeline::split=off", [true, true]),
     ] {
         let fixture = fixture(filter).await;
         assert_eq!(fixture.post_signed("{}", "[]", SECRET).await, 401);

@@ -17,8 +17,6 @@ use tokio::time::timeout;
 
 use super::record::SendEntry;
 
-const LOG_TARGET: &str = "hookgate::queue::sqs::batch";
-
 /// Error codes with which SQS rejects a whole batch although a single entry may be at fault. After such an error, each
 /// entry is retried once by itself.
 const PER_ENTRY_ERROR_CODES: [&str; 6] = [
@@ -58,7 +56,6 @@ impl BatchSender {
             return reply_to_all(batch, || QueueError::Refused(text.clone()));
         }
         tracing::warn!(
-            target: LOG_TARGET,
             why = error.text,
             "a batch was refused: its messages are sent one by one"
         );
@@ -163,7 +160,6 @@ fn reply_to_each(batch: Vec<PendingMessage>, output: &SendMessageBatchOutput) {
             }
             (Some(_), _) => {
                 tracing::error!(
-                    target: LOG_TARGET,
                     "SQS returned an MD5 digest that does not match the message that was sent"
                 );
                 Err(QueueError::Ambiguous(

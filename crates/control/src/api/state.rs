@@ -21,9 +21,6 @@ use crate::operations::Control;
 use crate::operations::call::Call;
 use crate::problem::{ApiError, ApiResult};
 
-/// The log target of the API.
-const LOG_TARGET: &str = "hookgate_control::api";
-
 /// The maximum number of operations in progress, each with a connection to the store.
 const MAX_OPERATIONS: usize = 4;
 
@@ -148,7 +145,7 @@ impl ApiState {
             _ => return result,
         };
         if let Some(line) = self.outage.failed(store) {
-            tracing::error!(target: LOG_TARGET, %error, left_out = line.suppressed, "a request to the management API failed");
+            tracing::error!(%error, left_out = line.suppressed, "a request to the management API failed");
         }
         result
     }

@@ -7,7 +7,6 @@ use std::sync::Arc;
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
-use super::LOG_TARGET;
 use crate::error::{ControlLoss, Result};
 use crate::host::Host;
 use crate::store::ControlStore;
@@ -170,7 +169,11 @@ impl PluginReplica {
             self.host.withhold_plugin(&name);
             self.unloaded.insert(name.clone());
         } else if !is_unchanged {
-            tracing::info!(target: LOG_TARGET, plugin = name, digest, "a change to an uploaded plugin has been applied");
+            tracing::info!(
+                plugin = name,
+                digest,
+                "a change to an uploaded plugin has been applied"
+            );
         }
         self.failures.remove(&name);
         if let Some(error) = result.unwrap_or_else(Some) {

@@ -13,7 +13,7 @@ use hookgate_schema::BoundAccounts;
 use super::plugins::PluginReplica;
 use super::shared_sources::SharedSources;
 use super::snapshot::Snapshot;
-use super::{Awaited, Deletion, FollowerStatus, LOG_TARGET};
+use super::{Awaited, Deletion, FollowerStatus};
 use crate::error::{ControlError, ControlLoss, Result};
 use crate::host::{ControlSettings, Host, TenantChange};
 use crate::identity::ControlGuard;
@@ -196,7 +196,7 @@ impl Replica {
         if let Some(store) = &self.store
             && let Err(error) = self.shared_sources.record(store, now)
         {
-            tracing::warn!(target: LOG_TARGET, %error, "the names of the shared sources cannot be recorded");
+            tracing::warn!(%error, "the names of the shared sources cannot be recorded");
             self.store = None;
         }
         self.error.is_none()
@@ -254,7 +254,9 @@ impl Replica {
             }
         }
         if is_restored {
-            tracing::warn!(target: LOG_TARGET, "the control store was restored or replaced: its tenants are used, even if they are older");
+            tracing::warn!(
+                "the control store was restored or replaced: its tenants are used, even if they are older"
+            );
         }
         self.store = Some(store);
         Ok(())
@@ -473,10 +475,10 @@ impl Replica {
             .iter()
             .filter(|problem| !reported_problems.contains(problem))
         {
-            tracing::error!(target: LOG_TARGET, "{problem}");
+            tracing::error!("{problem}");
         }
         if problems.is_empty() && !reported_problems.is_empty() {
-            tracing::info!(target: LOG_TARGET, "all problems with the control store are resolved");
+            tracing::info!("all problems with the control store are resolved");
         }
         *reported_problems = problems;
     }

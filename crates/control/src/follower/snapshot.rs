@@ -4,7 +4,6 @@
 use std::collections::{HashMap, HashSet};
 use std::path::PathBuf;
 
-use super::LOG_TARGET;
 use crate::error::{ControlError, Result};
 use crate::store::ControlStore;
 use crate::store::identity::ControlId;
@@ -56,7 +55,7 @@ impl Snapshot {
                 // A hint would be about the store itself.
                 let error = error.to_string();
                 let error = error.lines().next().unwrap_or_default();
-                tracing::warn!(target: LOG_TARGET, %error, path, "the snapshot of the control store cannot be read");
+                tracing::warn!(%error, path, "the snapshot of the control store cannot be read");
                 for suffix in ["-wal", "-shm", ""] {
                     let _ = std::fs::remove_file(format!("{path}{suffix}"));
                 }

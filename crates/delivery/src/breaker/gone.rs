@@ -8,7 +8,6 @@ use crate::outcome::{Counting, FailedAttempt, Failure};
 impl AttemptPermit<'_> {
     /// Turns [`Failure::Gone`] into a rejection of the event, unless another key has had that failure since the latest
     /// delivery. If the destination `has_other_tenants`, that key must belong to another tenant.
-    #[doc(hidden)]
     pub fn confirm_gone(
         &self,
         outcome: &mut Result<(), FailedAttempt>,

@@ -62,7 +62,6 @@ impl Pace {
     }
 
     /// Replaces the rate limit by a minimum time between requests. Zero disables the limit.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_interval(self, interval: Duration) -> Self {
         Self {
@@ -72,7 +71,6 @@ impl Pace {
     }
 
     /// Makes the rate limit, if there is one, apply to all workers together while `rates` is enabled.
-    #[doc(hidden)]
     pub fn share(&self, rates: &Arc<SharedRates>, name: impl FnOnce() -> String) {
         if self.spacing.is_some() {
             self.shared.get_or_init(|| (Arc::clone(rates), name()));
@@ -80,26 +78,22 @@ impl Pace {
     }
 
     /// Returns whether the rate is below one request per second. Events can then wait for hours.
-    #[doc(hidden)]
     pub fn is_slow(&self) -> bool {
         self.spacing > Some(Duration::from_secs(1))
     }
 
     /// Returns the maximum number of concurrent attempts.
-    #[doc(hidden)]
     pub fn max_concurrent(&self) -> usize {
         self.max_concurrent
     }
 
     /// Returns the maximum number of concurrent attempts of replay jobs.
-    #[doc(hidden)]
     pub fn max_spare(&self) -> usize {
         max_replay_permits(self.max_concurrent)
     }
 
     /// Waits for capacity for which no live event is waiting. The semaphore and the lock are fair, so they cannot be
     /// taken without waiting while others wait for them.
-    #[doc(hidden)]
     pub async fn spare_turn(&self) -> (SemaphorePermit<'_>, Option<SemaphorePermit<'_>>) {
         let spare_permit = self.spare_permits.acquire().await.ok();
         let _first = self.spare_queue.lock().await;
@@ -146,13 +140,11 @@ impl Pace {
     }
 
     /// Passes the turn of an attempt that has nothing to send on to the next one.
-    #[doc(hidden)]
     pub fn refund(&self) {
         self.refunded.notify_one();
     }
 
     /// Spaces requests that have had their turns, but may have caught up with each other during a refetch or a transform.
-    #[doc(hidden)]
     pub async fn space_requests(&self, is_wanted: impl FnOnce() -> bool) {
         if let Some(spacing) = self.spacing {
             let mut departures = self.departures.lock().await;
@@ -163,7 +155,6 @@ impl Pace {
     }
 
     /// Waits until the rate limit allows a further request within an attempt.
-    #[doc(hidden)]
     pub async fn next_request(&self) {
         if let Some(spacing) = self.spacing {
             self.tick(get_or_init_timer(&mut *self.timer.lock().await, spacing))
@@ -173,7 +164,6 @@ impl Pace {
 
     /// Waits until an attempt is allowed. While the circuit is open, the attempt holds no place in these limits, so that
     /// the circuit breaker chooses the next probe among all waiting events.
-    #[doc(hidden)]
     pub async fn turn<'a>(
         &'a self,
         breaker: &'a Breaker,

@@ -30,7 +30,6 @@ pub trait ProviderApi: Send + Sync {
 
 impl Destination<Box<dyn ProviderApi>> {
     /// Waits until the circuit breaker and the limits allow a request.
-    #[doc(hidden)]
     pub async fn fetch_turn(&self, order: ProbeOrder) -> Turn<'_> {
         let (permit, slot) = self.call.limits().turn(&self.breaker, order).await;
         if permit.is_probe() {

@@ -75,7 +75,6 @@ pub struct Change {
 impl Change {
     /// Creates the change with which the worker itself marks a key for retry, because `event` sorts before its parked
     /// events.
-    #[doc(hidden)]
     pub fn retry_for(event: &Event, now: u64) -> Self {
         let audit = Audit {
             at: now,
@@ -95,7 +94,6 @@ impl Change {
     }
 
     /// Adds a step that removes `events`, given as pairs of sequence number and id, and sets the key's state.
-    #[doc(hidden)]
     pub fn add(&mut self, group: &str, events: Vec<(String, String)>, state: KeyState) {
         let (remove, ids): (_, Vec<_>) = events.into_iter().unzip();
         self.audit.keys.push(group.to_owned());

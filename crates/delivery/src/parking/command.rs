@@ -25,11 +25,9 @@ use super::view::ParkedView;
 use super::{EVENTS_PAGE_SIZE, KeyState, Parking, ParkingError};
 use crate::clock::milliseconds;
 use crate::event::Event;
+use crate::log_target;
 use crate::parking::backlog::parked::{ParkedParts, ParkedScope};
 use crate::parking::backlog::record::is_suspension;
-
-/// The released log target.
-const LOG_TARGET: &str = "hookgate_consumer::parking::command";
 
 /// The number of keys that are examined per page.
 const PAGE_SIZE: usize = 100;
@@ -79,13 +77,11 @@ impl Command {
     }
 
     /// Returns whether the command removes events without delivering them.
-    #[doc(hidden)]
     pub fn removes(&self) -> bool {
         !self.dry_run && matches!(self.what, CommandKind::Skip | CommandKind::Drop)
     }
 
     /// Returns whether the command is the dry run of a retry, which reports the events that the routes would drop or move.
-    #[doc(hidden)]
     pub fn previews_retry(&self) -> bool {
         self.dry_run && matches!(self.what, CommandKind::Retry | CommandKind::Replay)
     }
@@ -97,7 +93,6 @@ impl Command {
     }
 
     /// Runs the command, and applies its removals to the related stores.
-    #[doc(hidden)]
     pub async fn run_recorded(
         &self,
         parking: &impl Parking,
@@ -128,7 +123,6 @@ impl Command {
     }
 
     /// Like [`Self::page`]. With a `destination`, selects only the events that are parked for that destination alone.
-    #[doc(hidden)]
     pub async fn page_at(
         &self,
         parking: &impl Parking,
@@ -141,7 +135,6 @@ impl Command {
     }
 
     /// Like [`Self::page`], within a scope.
-    #[doc(hidden)]
     pub async fn page_in(
         &self,
         parking: &impl Parking,
@@ -266,7 +259,6 @@ impl Command {
 
     /// Returns whether `skip` must leave this key unchanged, because its first event is not the one selected by `id`
     /// or, without an id, has not failed. This makes it safe to run `skip` twice.
-    #[doc(hidden)]
     pub fn spares(&self, row: &Row) -> bool {
         self.what == CommandKind::Skip
             && self
@@ -324,7 +316,7 @@ impl Command {
         if !plans.is_empty() {
             Box::pin(skip::apply(self, plans, parking, related, now)).await?;
         }
-        tracing::warn!(target: LOG_TARGET, who = self.who, what = ?self.what, keys = rows.len(), "an operator changed the parked events");
+        tracing::warn!(target: log_target::WORKER, who = self.who, what = ?self.what, keys = rows.len(), "an operator changed the parked events");
         Ok(())
     }
 

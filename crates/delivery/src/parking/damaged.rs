@@ -77,7 +77,6 @@ pub fn parked_or_placeholder(key: &str, position: &str, stored: &[u8]) -> Parked
 
 impl Event {
     /// Returns whether this is the placeholder of a damaged event.
-    #[doc(hidden)]
     pub fn is_damaged(&self) -> bool {
         self.attribute(MARKER_ATTRIBUTE).is_some()
     }

@@ -12,9 +12,7 @@ use hookgate_interfaces::reserved::ReservedKey;
 
 use super::{Parking, ParkingError};
 use crate::item::SEPARATOR;
-
-/// The released log target.
-const LOG_TARGET: &str = "hookgate_consumer::parking::items";
+use crate::log_target;
 
 /// Returns the digest of the finished items in a progress record.
 pub fn finished_digest(progress: &[String]) -> Option<&String> {
@@ -24,7 +22,7 @@ pub fn finished_digest(progress: &[String]) -> Option<&String> {
 /// A record that is left behind only takes up space, so its deletion is not retried.
 pub fn log_deletion(result: Result<(), ParkingError>) {
     if let Err(error) = result {
-        tracing::debug!(target: LOG_TARGET, %error, "the progress of an event's items could not be deleted");
+        tracing::debug!(target: log_target::WORKER, %error, "the progress of an event's items could not be deleted");
     }
 }
 

@@ -13,8 +13,6 @@ use super::ParkingError;
 use super::backlog::store::BacklogStore;
 use crate::clock::{milliseconds, wall_ms};
 
-const LOG_TARGET: &str = "hookgate::rates";
-
 /// The age at which an unchanged report is written again.
 const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(2);
 
@@ -105,12 +103,13 @@ impl ReportExchange {
             (None, None) => {}
             (None, Some(_)) => {
                 self.failing_since = None;
-                tracing::info!(target: LOG_TARGET, "rates follow the load of the other {group} again");
+                tracing::info!("rates follow the load of the other {group} again");
             }
             (Some(error), None) => {
                 self.failing_since = Some(Instant::now());
                 tracing::warn!(
-                    target: LOG_TARGET, error, processes = self.rates.processes(),
+                    error,
+                    processes = self.rates.processes(),
                     "the other {group} cannot be reached through the parking store, so rates are divided equally"
                 );
             }

@@ -33,25 +33,21 @@ pub fn unrouted_error(destination: &str, others: &[String]) -> String {
 
 impl FailureRecord {
     /// For an event that is parked for all destinations: returns whether routes have selected any for it.
-    #[doc(hidden)]
     pub fn was_routed(&self) -> bool {
         !self.destination.is_empty()
     }
 
     /// Returns whether the event was parked for lack of a route.
-    #[doc(hidden)]
     pub fn has_no_route(&self) -> bool {
         self.error.starts_with(NO_ROUTE_START)
     }
 
     /// Returns whether the event continues by itself when the routes of its destinations return.
-    #[doc(hidden)]
     pub fn awaits_routes(&self) -> bool {
         self.error.starts_with(WITHOUT_ROUTE_PREFIX)
     }
 
     /// Returns the destinations that the error lists as being owed the event.
-    #[doc(hidden)]
     pub fn owed_destinations(&self) -> Vec<&str> {
         let error_suffix = [WITHOUT_ROUTE_PREFIX, STILL_OWED_PREFIX]
             .iter()
@@ -63,7 +59,6 @@ impl FailureRecord {
     }
 
     /// Lists the destinations that are still owed the event after a retry has failed for another reason.
-    #[doc(hidden)]
     pub fn keep_owed(&mut self, owed: &[&str]) {
         if !owed.is_empty() && !self.awaits_routes() {
             self.error = format!(
@@ -78,7 +73,6 @@ impl FailureRecord {
 impl ParkedEvent {
     /// Returns whether a tenant with the destinations `destinations` may see and retry an event that is parked for all destinations.
     /// The event must have never been routed, or its error must concern only those destinations.
-    #[doc(hidden)]
     pub fn concerns_only(&self, destinations: &[String]) -> bool {
         let is_listed = |name: &str| destinations.iter().any(|destinations| destinations == name);
         self.failed.as_ref().is_some_and(|failed| {
@@ -92,7 +86,6 @@ impl ParkedEvent {
     }
 
     /// See [`FailureRecord::owed_destinations`].
-    #[doc(hidden)]
     pub fn owed_destinations(&self) -> Vec<&str> {
         self.failed
             .as_ref()

@@ -21,8 +21,6 @@ use crate::storage::layout::DiskSpace;
 use crate::storage::log::Log;
 use crate::storage::records::merge;
 
-const LOG_TARGET: &str = "hookgate::embedded::writer::space";
-
 /// The memory of new records that causes a checkpoint, in bytes.
 const RECORD_MEMORY_BYTES: usize = 4 << 20;
 
@@ -55,7 +53,7 @@ impl Cooldown {
         if log.has_failed() {
             return Err(error);
         }
-        tracing::error!(target: LOG_TARGET, %error, "the database could not free disk space; no data is lost, and it will try again");
+        tracing::error!(%error, "the database could not free disk space; no data is lost, and it will try again");
         self.0 = Some(Deadline::start(clock, RETRY_AFTER));
         queues.maintenance_failures.fetch_add(1, Relaxed);
         Ok(())

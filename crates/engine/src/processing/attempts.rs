@@ -10,6 +10,7 @@ use age_record::AgeRecord;
 use hookgate_delivery::backoff::CONFLICT_BACKOFF;
 use hookgate_delivery::destination::{Deliver, Destination};
 use hookgate_delivery::history::loggable_part;
+use hookgate_delivery::log_target;
 use hookgate_delivery::outcome::{Failure, FailureCause};
 use hookgate_delivery::parking::backlog::record::FailureHistory;
 use hookgate_delivery::parking::{FailureRecord, Parking};
@@ -19,7 +20,7 @@ use hookgate_message::{Message, Received, tenant_version};
 use tokio::time::{Instant, sleep};
 
 use super::report::unattempted_failure_at;
-use super::{LOG_TARGET, Processor, Waiting, WorkLease};
+use super::{Processor, Waiting, WorkLease};
 use crate::reshape::input::InputCache;
 use crate::reshape::script::{Script, digest_of};
 use crate::routing::ActiveDestination;
@@ -301,7 +302,7 @@ impl<D: Deliver, P: Parking> AttemptSeries<'_, D, P> {
                 matches!(failed.failure, Failure::Conflict(_)) && error != self.error;
             if is_new_conflict && conflict_count < CONFLICT_BACKOFF.attempts {
                 conflict_count += 1;
-                tracing::debug!(target: LOG_TARGET, id = event.id, destination = name, error = %loggable_error, "a conflict");
+                tracing::debug!(target: log_target::EVENTS, id = event.id, destination = name, error = %loggable_error, "a conflict");
                 delay = CONFLICT_BACKOFF.wait(conflict_count, None);
                 continue;
             }
@@ -313,7 +314,7 @@ impl<D: Deliver, P: Parking> AttemptSeries<'_, D, P> {
                 self.retries
                     .record(&failed, destination, &self.work.routing.load().backoff);
             tracing::warn!(
-                target: LOG_TARGET, id = event.id, destination = name, attempts = self.retries.counted, error = %loggable_error, result,
+                target: log_target::EVENTS, id = event.id, destination = name, attempts = self.retries.counted, error = %loggable_error, result,
                 "an attempt failed"
             );
             let is_stuck = matches!(failed.failure, Failure::OutOfOrder(_))
@@ -338,9 +339,9 @@ impl<D: Deliver, P: Parking> AttemptSeries<'_, D, P> {
         let destination = self.name;
         let event = self.event;
         if let Some(seconds) = outage.map(|outage| outage.as_secs()) {
-            tracing::info!(target: LOG_TARGET, destination, seconds, "a destination works again");
+            tracing::info!(target: log_target::EVENTS, destination, seconds, "a destination works again");
         }
-        tracing::debug!(target: LOG_TARGET, id = event.id, kind = event.kind, destination, "delivered");
+        tracing::debug!(target: log_target::EVENTS, id = event.id, kind = event.kind, destination, "delivered");
     }
 
     /// Stores and logs the pause that a response has caused.
@@ -349,7 +350,7 @@ impl<D: Deliver, P: Parking> AttemptSeries<'_, D, P> {
             runtime.refresh.notify_one();
         }
         tracing::error!(
-            target: LOG_TARGET, destination = self.name, error,
+            target: log_target::EVENTS, destination = self.name, error,
             "a destination is paused: its events wait for `{} destinations resume`", program::name()
         );
     }

@@ -17,7 +17,7 @@ use super::report::report_parked;
 use super::{Processor, WorkError, WorkLease, WorkOutcome};
 use crate::telemetry::Telemetry;
 
-/// Implements [`super::Work::park`].
+/// Stores a failed event, parks its key and logs the failure. `done` lists the destinations that have received the event.
 pub(crate) async fn park(
     parking: &impl Parking,
     telemetry: &Telemetry,

@@ -9,6 +9,7 @@ use std::time::Duration;
 use hookgate_delivery::broker::RETRY_DELAY;
 use hookgate_delivery::destination::Deliver;
 use hookgate_delivery::event::Event;
+use hookgate_delivery::log_target;
 use hookgate_delivery::parking::backlog::key::AddReason;
 use hookgate_delivery::parking::backlog::record::KeyRecord;
 use hookgate_delivery::parking::backlog::store::KeyLookup;
@@ -24,7 +25,7 @@ use super::parked::KeyParker;
 use super::report::{done_label, skip_unmatched};
 use super::without_backlog::owed_record::lost_route_failure;
 use super::without_backlog::{DeliveryResult, SerialDelivery};
-use super::{LOG_TARGET, Processor, WorkError, WorkLease, WorkOutcome};
+use super::{Processor, WorkError, WorkLease, WorkOutcome};
 use crate::routing::tenant::{TenantMode, held_backlog};
 
 /// The delivery of one event.
@@ -283,7 +284,7 @@ pub(crate) async fn record_acknowledgement<D: Deliver, P: Parking>(
         && let Some(line) = work.telemetry.parking_error_permit("progress")
     {
         tracing::warn!(
-            target: LOG_TARGET, %error, left_out = line.suppressed, "an event's delivery progress could not be recorded"
+            target: log_target::EVENTS, %error, left_out = line.suppressed, "an event's delivery progress could not be recorded"
         );
     }
 }

@@ -2,12 +2,13 @@
 
 use hookgate_delivery::event::Event;
 use hookgate_delivery::history::loggable_part;
+use hookgate_delivery::log_target;
 use hookgate_delivery::parking::FailureRecord;
 use hookgate_delivery::parking::damaged;
 use hookgate_delivery::{clock, program};
 use hookgate_message::{ReadError, Received};
 
-use super::{LOG_TARGET, WorkOutcome};
+use super::WorkOutcome;
 use crate::telemetry::Telemetry;
 
 /// Returns the `outcome` label of an event that has reached all of its destinations, `at`.
@@ -60,7 +61,7 @@ pub(crate) fn report_parked(telemetry: &Telemetry, event: &Event, failed: &Failu
         .history
         .parked(event, &failed.destination, &failed.error);
     tracing::error!(
-        target: LOG_TARGET,
+        target: log_target::EVENTS,
         id = event.id(),
         key = event.group(),
         source = event.source(),
@@ -78,7 +79,7 @@ pub(super) fn report_failed_again(telemetry: &Telemetry, event: &Event, failed: 
         .history
         .parked(event, &failed.destination, &failed.error);
     tracing::error!(
-        target: LOG_TARGET,
+        target: log_target::EVENTS,
         id = event.id(),
         key = event.group(),
         error = logged_error(event, failed),

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use hookgate_delivery::broker;
 use hookgate_delivery::event::Event;
+use hookgate_delivery::log_target;
 use hookgate_delivery::parking::backlog::Backlog;
 use hookgate_delivery::parking::backlog::store::KeyLookup;
 use hookgate_delivery::parking::kept::KeepError;
@@ -15,7 +16,7 @@ use hookgate_delivery::parking::{Parking, ParkingError};
 use tokio::time::sleep;
 
 use super::large::LargeBodies;
-use super::{LOG_TARGET, WorkError, WorkLease};
+use super::{WorkError, WorkLease};
 use crate::telemetry::Telemetry;
 
 /// The delay before retrying a failed call.
@@ -73,7 +74,7 @@ impl<P: Parking> StoreAccess<'_, P> {
 
     pub fn record_success(&self) {
         if let Some(failures) = self.telemetry.record_parking_success() {
-            tracing::info!(target: LOG_TARGET, failures, "the parking store works again");
+            tracing::info!(target: log_target::EVENTS, failures, "the parking store works again");
         }
     }
 
@@ -86,7 +87,7 @@ impl<P: Parking> StoreAccess<'_, P> {
     ) -> Result<(), ParkingError> {
         if let Some(line) = self.telemetry.parking_error_permit("event") {
             tracing::error!(
-                target: LOG_TARGET,
+                target: log_target::EVENTS,
                 %error, key, left_out = line.suppressed,
                 "the parking store failed: this key's events are not acknowledged until it recovers"
             );

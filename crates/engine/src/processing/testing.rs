@@ -2,8 +2,9 @@
 
 use std::sync::Mutex;
 
-use hookgate_delivery::destination::Destination;
+use hookgate_delivery::backoff::Backoff;
 use hookgate_delivery::destination::pace::Pace;
+use hookgate_delivery::destination::{Destination, Destinations};
 use hookgate_delivery::outcome::Failure;
 use hookgate_message::Received;
 use hookgate_parking::file::FileParking;
@@ -11,6 +12,7 @@ use tempfile::TempDir;
 
 use super::*;
 use crate::routing::Declaration;
+use crate::routing::route::{Route, RouteIndex};
 
 /// Records the ids of the events that it accepts. Rejects the body `reject: ERROR` with that error, and responds to the id
 /// `limited` with 429.
@@ -63,15 +65,18 @@ pub(crate) fn paced_routing(
 /// Returns a processor with [`routing`], and the directory of its parking store.
 pub(crate) fn processor(declaration: Declaration) -> (Arc<TestProcessor>, TempDir) {
     let directory = tempfile::tempdir().unwrap();
-    let work = Work {
-        destinations: Destinations::<Recorder>::new(),
-        routes: Vec::new(),
-        parking: Arc::new(FileParking::open(directory.path()).unwrap()),
-        backoff: Backoff::default(),
-        telemetry: Arc::default(),
-        stop: CancellationToken::new(),
-    };
-    let work = Processor::new(work, &Limits::default());
+    let empty = Routing::plain(
+        Destinations::<Recorder>::new(),
+        Vec::new(),
+        Backoff::default(),
+    );
+    let work = Processor::new(
+        empty,
+        Arc::new(FileParking::open(directory.path()).unwrap()),
+        Arc::default(),
+        CancellationToken::new(),
+        &Limits::default(),
+    );
     work.routing.current.store(routing(declaration));
     (Arc::new(work), directory)
 }

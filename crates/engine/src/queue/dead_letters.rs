@@ -10,6 +10,7 @@ use std::collections::HashMap;
 use hookgate_delivery::broker::{Broker, Pulled, RETRY_DELAY};
 use hookgate_delivery::destination::Deliver;
 use hookgate_delivery::event::Event;
+use hookgate_delivery::log_target;
 use hookgate_delivery::parking::backlog::key::AddReason;
 use hookgate_delivery::parking::backlog::parked::ParkedScope;
 use hookgate_delivery::parking::kept::KeepError;
@@ -29,9 +30,6 @@ use crate::processing::report::{report_parked, skip_unmatched, unattempted_failu
 use crate::processing::without_backlog::owed_record::lost_route_failure;
 use crate::routing::changes::without;
 use crate::routing::tenant::TenantMode;
-
-/// The released log target, which filters and queries depend on. It differs from the module path.
-const LOG_TARGET: &str = "hookgate_consumer::engine::dead";
 
 /// The receive count below which an event is always attempted, so that a few consecutive restarts do not park it.
 const MIN_RECEIVES_TO_PARK: u32 = 5;
@@ -77,7 +75,7 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
         while let Some(pulled) = self.work.stop.run_until_cancelled(dead.pull(1)).await {
             if let Err(error) = &pulled {
                 if let Some(line) = telemetry.queue_outage.failed("dead letters") {
-                    tracing::warn!(target: LOG_TARGET, %error, left_out = line.suppressed, "no dead letters could be pulled");
+                    tracing::warn!(target: log_target::WORKER, %error, left_out = line.suppressed, "no dead letters could be pulled");
                 }
                 sleep(RETRY_DELAY).await;
             }
@@ -94,7 +92,7 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
                     Ok(outcome) => outcome,
                     Err(error) => {
                         if let Some(line) = telemetry.parking_error_permit("dead letter") {
-                            tracing::warn!(target: LOG_TARGET, %error, left_out = line.suppressed, "a dead letter is not parked yet");
+                            tracing::warn!(target: log_target::WORKER, %error, left_out = line.suppressed, "a dead letter is not parked yet");
                         }
                         continue;
                     }
@@ -103,7 +101,7 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
                 if let Err(error) = dead.delete(&receipt).await {
                     if let Some(line) = telemetry.queue_outage.failed("delete") {
                         tracing::warn!(
-                            target: LOG_TARGET, %error, id = event.id(), left_out = line.suppressed,
+                            target: log_target::WORKER, %error, id = event.id(), left_out = line.suppressed,
                             "a message could not be deleted yet"
                         );
                     }

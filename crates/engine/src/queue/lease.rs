@@ -12,14 +12,12 @@ use hookgate_delivery::broker::{
     Broker, BrokerError, MAX_VISIBILITY_TIMEOUT, RETRY_DELAY, Receipt,
 };
 use hookgate_delivery::event::Event;
+use hookgate_delivery::log_target;
 use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 use tokio_util::sync::CancellationToken;
 
 use crate::processing::WorkLease;
 use crate::telemetry::Telemetry;
-
-/// The released log target.
-const LOG_TARGET: &str = "hookgate_consumer::engine::lease";
 
 /// A safety margin before [`MAX_VISIBILITY_TIMEOUT`] is reached, because the queue measures that limit with its own clock.
 const VISIBILITY_MARGIN: Duration = Duration::from_secs(10);
@@ -145,7 +143,7 @@ impl<B: Broker> Lease<B> {
         if let Err(BrokerError::Unavailable(error)) = &result {
             if let Some(line) = self.telemetry.queue_outage.failed("heartbeat") {
                 tracing::warn!(
-                    target: LOG_TARGET,
+                    target: log_target::WORKER,
                     error,
                     left_out = line.suppressed,
                     "a message's visibility timeout could not be extended yet"
@@ -186,7 +184,7 @@ impl<B: Broker> Lease<B> {
                 Err(error) => {
                     if let Some(line) = self.telemetry.queue_outage.failed("delete") {
                         tracing::warn!(
-                            target: LOG_TARGET,
+                            target: log_target::WORKER,
                             %error, id = event.id(), left_out = line.suppressed,
                             "a message could not be deleted yet"
                         );
@@ -206,7 +204,7 @@ impl<B: Broker> Lease<B> {
         let deleted = self.state().deleted;
         for receipt in &self.receipts[deleted..] {
             if let Err(error) = self.broker.hide(receipt, Duration::ZERO).await {
-                tracing::debug!(target: LOG_TARGET, %error, "a message could not be released: it will be redelivered after its \
+                tracing::debug!(target: log_target::WORKER, %error, "a message could not be released: it will be redelivered after its \
                     visibility timeout");
                 return;
             }

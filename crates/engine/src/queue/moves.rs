@@ -11,12 +11,12 @@ use std::time::Duration;
 
 use hookgate_delivery::broker::Pulled;
 use hookgate_delivery::clock::{milliseconds, wall_ms};
+use hookgate_delivery::log_target;
 use hookgate_delivery::parking::ParkingError;
 use hookgate_delivery::parking::backlog::record::MAX_CLOCK_SKEW;
 use hookgate_delivery::parking::backlog::store::BacklogStore;
 use tokio::time::sleep;
 
-use super::LOG_TARGET;
 use super::budget::InFlightBudget;
 use crate::limits::Limits;
 use crate::processing::live_routing::{LiveRouting, source_of};
@@ -199,7 +199,7 @@ impl<'a> MoveWatcher<'a> {
         // A time far in the future is from before the clock was set back.
         if wall_ms().abs_diff(latest) > milliseconds(self.quiet_period) {
             moving.set_drained();
-            tracing::info!(target: LOG_TARGET, tenant, "the previous queue has no more events of a moved tenant");
+            tracing::info!(target: log_target::WORKER, tenant, "the previous queue has no more events of a moved tenant");
         }
         Ok(())
     }

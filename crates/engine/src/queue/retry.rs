@@ -14,6 +14,7 @@ use std::time::Duration;
 use hookgate_delivery::broker::{Broker, RETRY_DELAY};
 use hookgate_delivery::clock::wall_ms;
 use hookgate_delivery::destination::Deliver;
+use hookgate_delivery::log_target;
 use hookgate_delivery::parking::backlog::parked::ParkedScope;
 use hookgate_delivery::parking::backlog::record::{BacklogId, BacklogState, RetryRate};
 use hookgate_delivery::parking::view::ParkedView;
@@ -35,9 +36,6 @@ use crate::processing::unpark::ParkedRetry;
 use crate::processing::without_backlog::unrouted::{ParkingCauses, resume_keys};
 use crate::processing::{WorkError, WorkLease};
 use crate::telemetry::Telemetry;
-
-/// The released log target.
-const LOG_TARGET: &str = "hookgate_consumer::engine::retry";
 
 /// The interval for polling the parked keys of a store that has no backlog.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
@@ -129,7 +127,7 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
             let result = self.scan_parked_keys(found, &mut causes).await;
             if let Err(error) = &result {
                 if let Some(line) = self.work.telemetry.parking_error_permit("keys") {
-                    tracing::error!(target: LOG_TARGET, %error, left_out = line.suppressed, "parked keys cannot be read");
+                    tracing::error!(target: log_target::WORKER, %error, left_out = line.suppressed, "parked keys cannot be read");
                 }
                 sleep(RETRY_DELAY).await;
             }
@@ -212,11 +210,11 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
                 Ok(true) => {}
                 Ok(false) => return,
                 Err(error @ WorkError::Stopping) => {
-                    return tracing::warn!(target: LOG_TARGET, %error, key = group, "the retry of a key stopped");
+                    return tracing::warn!(target: log_target::WORKER, %error, key = group, "the retry of a key stopped");
                 }
                 Err(WorkError::Parking(error)) => {
                     if let Some(line) = self.work.telemetry.parking_error_permit("retry") {
-                        tracing::warn!(target: LOG_TARGET, %error, key = group, left_out = line.suppressed, "the retry of a key stopped");
+                        tracing::warn!(target: log_target::WORKER, %error, key = group, left_out = line.suppressed, "the retry of a key stopped");
                     }
                     return;
                 }
@@ -306,7 +304,7 @@ impl<P: Parking> RetryLease<P> {
             Err(error) => {
                 if let Some(line) = self.telemetry.parking_error_permit("lease") {
                     tracing::warn!(
-                        target: LOG_TARGET,
+                        target: log_target::WORKER,
                         %error, key = self.group, left_out = line.suppressed,
                         "the retry lease on a key could not be renewed yet"
                     );

@@ -27,6 +27,7 @@ use tokio::sync::Notify;
 use super::*;
 use crate::processing::live_routing::source_of;
 use crate::processing::testing::destination;
+use crate::routing::Routing;
 use crate::routing::route::Route;
 use crate::telemetry::Telemetry;
 
@@ -273,28 +274,30 @@ impl TestEngine {
     fn engine(&self) -> Arc<Engine<FakeBroker, Effects, FileParking>> {
         let telemetry =
             Telemetry::standalone(Arc::clone(&self.history), RecorderMetrics::default());
-        let work = Work {
-            destinations: self
-                .names
+        let routing = Routing::plain(
+            self.names
                 .iter()
                 .map(|name| ((*name).to_owned(), destination(self.effects.clone())))
                 .collect(),
-            routes: vec![Route {
+            vec![Route {
                 to: self.names.iter().map(|name| (*name).to_owned()).collect(),
                 ..Route::all_to("")
             }],
-            parking: Arc::clone(&self.parking),
-            backoff: Backoff {
+            Backoff {
                 attempts: 3,
                 first: Duration::from_millis(10),
                 most: Duration::from_millis(50),
             },
-            telemetry: Arc::new(telemetry),
-            stop: self.stop.clone(),
-        };
-        let mut work = Processor::new(work, &self.limits);
+        );
+        let mut work = Processor::new(
+            routing,
+            Arc::clone(&self.parking),
+            Arc::new(telemetry),
+            self.stop.clone(),
+            &self.limits,
+        );
         work.backlog.take_if(|_| !self.has_backlog);
-        Engine::with_processor(
+        Engine::new(
             self.queue.clone(),
             Some(self.dead.clone()),
             Arc::new(work),

@@ -46,26 +46,22 @@ impl Route {
     }
 
     /// Returns the source patterns.
-    #[doc(hidden)]
     pub fn sources(&self) -> impl Iterator<Item = &str> {
         self.source.split(LIST_SEPARATOR)
     }
 
     /// Returns the type patterns.
-    #[doc(hidden)]
     pub fn kinds(&self) -> impl Iterator<Item = &str> {
         self.kind.split(LIST_SEPARATOR)
     }
 
     /// Returns the type patterns that are not for notifications.
-    #[doc(hidden)]
     pub fn provider_kinds(&self) -> impl Iterator<Item = &str> {
         self.kinds()
             .filter(|kind| !kind.starts_with(NOTIFICATION_PREFIX))
     }
 
     /// Returns whether the route can match notifications. A route for all types does not.
-    #[doc(hidden)]
     pub fn names_notifications(&self) -> bool {
         self.kinds()
             .any(|kind| kind.starts_with(NOTIFICATION_PREFIX))
@@ -75,7 +71,6 @@ impl Route {
     ///
     /// `OWNER/SOURCE` matches the events of that URL. A route for many tenants also knows the shared source `OWNER_SOURCE` as
     /// `SOURCE`, so that it keeps matching an account's events once the account is bound.
-    #[doc(hidden)]
     pub fn pattern_names_source(&self, pattern: &str, tenant: &str, source: &str) -> bool {
         if source == SYSTEM_NAME {
             return matches_pattern(pattern, source);
@@ -91,14 +86,12 @@ impl Route {
     }
 
     /// Returns whether any source pattern matches a tenant's source.
-    #[doc(hidden)]
     pub fn names_source(&self, tenant: &str, source: &str) -> bool {
         self.sources()
             .any(|pattern| self.pattern_names_source(pattern, tenant, source))
     }
 
     /// Like [`Self::names_source`], but a global route does not match a namesake by its name.
-    #[doc(hidden)]
     pub fn matches_source(&self, source: EventSource<'_>, is_global: bool) -> bool {
         self.sources()
             .filter(|pattern| !(is_global && source.is_namesake && *pattern == source.name))
@@ -106,7 +99,6 @@ impl Route {
     }
 
     /// Returns whether a type pattern matches. A notification matches only patterns that are meant for notifications.
-    #[doc(hidden)]
     pub fn matches_type(&self, source: &str, kind: &str) -> bool {
         self.kinds().any(|pattern| {
             matches_pattern(pattern, kind)
@@ -114,6 +106,7 @@ impl Route {
         })
     }
 
+    #[cfg(test)]
     fn matches(&self, tenant: &str, source: &str, kind: &str) -> bool {
         matches_pattern(&self.tenant, tenant)
             && self.names_source(tenant, source)
@@ -123,7 +116,8 @@ impl Route {
 
 /// Returns the destinations of all matching routes, in order and without duplicates. Returns `None` if no route
 /// matches.
-pub fn destinations<'a>(
+#[cfg(test)]
+fn destinations<'a>(
     routes: &'a [Route],
     tenant: &str,
     source: &str,

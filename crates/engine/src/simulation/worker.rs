@@ -26,8 +26,8 @@ use super::services::{Application, Bucket, HealthByName, HistoryBuffer, payload_
 use super::trace::{Fact, event_number};
 use crate::limits::Limits;
 use crate::pending_reload::PendingReload;
+use crate::processing::Processor;
 use crate::processing::large::LargeBodies;
-use crate::processing::{Processor, Work};
 use crate::queue::Engine;
 use crate::reshape::Reshaper;
 use crate::reshape::script::Script;
@@ -134,15 +134,14 @@ impl Worker {
         );
         let history = Arc::new(HistoryBuffer(link.clone(), Mutex::default()));
         let recorder = Arc::<HistoryBuffer>::clone(&history);
-        let work = Work {
-            destinations: Destinations::new(),
-            routes: Vec::new(),
-            parking: Arc::clone(&store),
-            backoff: BACKOFF,
-            telemetry: Arc::new(Telemetry::with_history(recorder)),
-            stop: CancellationToken::new(),
-        };
-        let mut work = Processor::new(work, &limits);
+        let routing = Routing::plain(Destinations::new(), Vec::new(), BACKOFF);
+        let mut work = Processor::new(
+            routing,
+            Arc::clone(&store),
+            Arc::new(Telemetry::with_history(recorder)),
+            CancellationToken::new(),
+            &limits,
+        );
         let payloads = payload_store(&environment.bucket, &link);
         work.large = LargeBodies::new(payloads, store, limits.max_bytes);
         let routing = file_routing(environment, &link, &table);
@@ -165,7 +164,7 @@ impl Worker {
             .get_or_init(|| Arc::clone(&pending));
         let work = Arc::new(work);
         let client = |queue| QueueClient(Arc::clone(queue), link.clone());
-        let engine = Engine::with_processor(
+        let engine = Engine::new(
             client(&environment.queue),
             Some(client(&environment.dead_letters)),
             Arc::clone(&work),

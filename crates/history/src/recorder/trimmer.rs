@@ -10,8 +10,6 @@ use crate::settings::{Location, Retention};
 use crate::store::HistoryStore;
 use crate::store::trim::TrimLimits;
 
-const LOG_TARGET: &str = "hookgate_history::recorder::writer";
-
 /// The longest interval between runs, in a process that records nothing.
 const IDLE_INTERVAL: Duration = Duration::from_mins(1);
 
@@ -158,7 +156,7 @@ fn run(
             Some(started.elapsed())
         }
         Err(error) => {
-            tracing::warn!(target: LOG_TARGET, %error, "the tenants' oldest events cannot be removed from the history yet");
+            tracing::warn!(%error, "the tenants' oldest events cannot be removed from the history yet");
             None
         }
     }
@@ -168,7 +166,6 @@ pub(super) fn report_early_removal(shared: &Shared, count: u64) {
     shared.metrics.removed_early.inc_by(count);
     if count > 0 {
         tracing::warn!(
-            target: LOG_TARGET,
             "the history has reached `max_size`, so its oldest events were removed before the end of `retention`"
         );
     }

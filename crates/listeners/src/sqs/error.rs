@@ -14,9 +14,6 @@ use serde_json::{Value, json};
 
 use super::query_protocol;
 
-/// The released log target, which filters and queries depend on. It differs from the module path.
-const LOG_TARGET: &str = "hookgate::http::sqs::refusal";
-
 /// An error response in the format of SQS.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct SqsError {
@@ -273,13 +270,13 @@ pub(super) fn log_outage(outage: &OutageLog, operation: &str, result: &Result<Va
             cause: Some(error), ..
         }) => {
             if let Some(line) = outage.failed("consumer") {
-                tracing::warn!(target: LOG_TARGET, %error, left_out = line.suppressed, "a consumer could not be served");
+                tracing::warn!(%error, left_out = line.suppressed, "a consumer could not be served");
             }
         }
         // Operations that write nothing also succeed during an outage.
         Ok(body) if operation.starts_with("DeleteMessage") || body.get("Messages").is_some() => {
             if let Some(failures) = outage.succeeded() {
-                tracing::info!(target: LOG_TARGET, failures, "consumers are served again");
+                tracing::info!(failures, "consumers are served again");
             }
         }
         _ => {}

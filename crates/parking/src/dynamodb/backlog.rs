@@ -45,7 +45,6 @@ fn split_sort_key(item: &Item) -> Result<(&str, &str), ParkingError> {
 
 impl DynamoParking {
     /// Records the number of shards, so that a later release can give new tables another.
-    #[doc(hidden)]
     pub async fn record_shards(&self) -> Result<(), ParkingError> {
         let shards = SHARD_COUNT.to_string();
         self.setting_or_insert(SHARDS_SETTING, &shards)
@@ -54,7 +53,6 @@ impl DynamoParking {
     }
 
     /// Writes the marker of every key that is parked for all destinations. Earlier releases write none.
-    #[doc(hidden)]
     pub async fn add_markers(&self, mut progress: impl FnMut(usize)) -> Result<(), ParkingError> {
         let mut cursor = None::<String>;
         let mut count = 0;

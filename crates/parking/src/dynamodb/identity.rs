@@ -37,7 +37,6 @@ impl DynamoParking {
     }
 
     /// Finds the keys through the indexes, because workers are not permitted to scan the table.
-    #[doc(hidden)]
     pub async fn last_position(&self) -> Result<Option<String>, ParkingError> {
         let parked = BacklogStore::parked(self, &BacklogId::default(), usize::MAX).await?;
         let mut last = parked.into_iter().map(|record| record.last).max();

@@ -10,7 +10,6 @@ const PROBE_KEY: &str = "~check";
 
 const EXPECTED_ERRORS: [&str; 1] = ["ConditionalCheckFailedException"];
 
-#[doc(hidden)]
 impl DynamoParking {
     /// Tries the actions that read.
     pub async fn probe_reads(&self) -> Probes {

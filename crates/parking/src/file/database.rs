@@ -10,6 +10,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::SeqCst};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, RwLock};
 use std::time::{Duration, Instant};
 
+use hookgate_delivery::log_target;
 use hookgate_delivery::parking::ParkingError;
 use redb::backends::{FileBackend, InMemoryBackend};
 use redb::{
@@ -19,9 +20,6 @@ use redb::{
 
 use super::backlog_tables::BACKLOG_KEYS;
 use super::tables::{KEYS, PROGRESS, Tables};
-
-/// The released log target.
-const LOG_TARGET: &str = "hookgate_consumer::parking::file::database";
 
 /// The name of the database file in the parking directory.
 pub const FILE: &str = "parking.redb";
@@ -431,7 +429,7 @@ impl ParkingFile {
         match builder().open(&self.path) {
             Ok(database) => {
                 *open_file = OpenFile::new(DatabaseHandle::Writable(database));
-                tracing::warn!(target: LOG_TARGET, "the parking database is open again");
+                tracing::warn!(target: log_target::WORKER, "the parking database is open again");
             }
             Err(error) => {
                 (open_file.at, open_file.failure) = (Instant::now(), error.to_string().into());

@@ -8,6 +8,7 @@ use std::os::unix::fs::MetadataExt as _;
 use std::sync::PoisonError;
 use std::time::{Duration, Instant};
 
+use hookgate_delivery::log_target;
 use hookgate_delivery::parking::ParkingError;
 use hookgate_delivery::parking::erasure::AuditEraser;
 use redb::ReadableTable as _;
@@ -82,7 +83,7 @@ fn rewrite_if_due(file: &ParkingFile) -> Result<(), ParkingError> {
     match result {
         Ok(_) => *next_rewrite = Some(Instant::now() + pause),
         Err(error) => {
-            tracing::warn!(target: "hookgate_consumer::work", %error, "a deleted tenant cannot be erased from the parking file's free space yet");
+            tracing::warn!(target: log_target::EVENTS, %error, "a deleted tenant cannot be erased from the parking file's free space yet");
             *next_rewrite = Some(Instant::now() + pause + FAILURE_PAUSE);
         }
     }

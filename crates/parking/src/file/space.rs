@@ -6,6 +6,7 @@
 use std::os::unix::fs::MetadataExt as _;
 use std::time::Duration;
 
+use hookgate_delivery::log_target;
 use hookgate_delivery::parking::ParkingError;
 use redb::{ReadTransaction, ReadableTableMetadata as _};
 use tokio::time::{Instant, sleep};
@@ -118,7 +119,7 @@ pub(super) async fn reclaim(parking: &FileParking) {
         {
             Ok(is_done) => settled_at_write = last_write.filter(|_| is_done && !is_draining),
             Err(error) => {
-                tracing::warn!(target: "hookgate_consumer::work", %error, "the parking file could not be compacted");
+                tracing::warn!(target: log_target::EVENTS, %error, "the parking file could not be compacted");
             }
         }
         measured_count = count;

@@ -14,7 +14,6 @@ use super::tables::EVENTS;
 
 impl FileParking {
     /// Changes a bit in the last byte of `text`, in each event that contains it.
-    #[doc(hidden)]
     pub fn damage(&self, text: &str) {
         self.damage_table(EVENTS, text);
         self.damage_table(BACKLOG_EVENTS, text);

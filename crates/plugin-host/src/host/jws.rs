@@ -18,9 +18,6 @@ use crate::crypto::certificate::{CertificateError, ChainRequirements};
 use crate::crypto::jws::{Jws, JwsAlgorithm};
 use crate::{PluginFault, SourceSetup};
 
-/// The released log target, which filters and queries depend on. It differs from the module path.
-const LOG_TARGET: &str = "hookgate::plugin::host::jws";
-
 /// Maximum number of certificates in a token's header. Verification fails if there are more.
 const MAX_CERTIFICATES: usize = 8;
 
@@ -145,6 +142,6 @@ fn log_certificate_error(setup: &SourceSetup, error: &CertificateError) {
     if let Some(line) = setup.acquire_permit() {
         let source = &setup.label;
         let suppressed_lines = line.suppressed;
-        tracing::info!(target: LOG_TARGET, source, %error, left_out = suppressed_lines, "a signature's certificate chain was refused");
+        tracing::info!(source, %error, left_out = suppressed_lines, "a signature's certificate chain was refused");
     }
 }

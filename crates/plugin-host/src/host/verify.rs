@@ -25,9 +25,6 @@ use crate::{PluginFault, SourceSetup};
 
 pub(crate) use segments::{ResolvedSegment, SegmentInputs};
 
-/// The released log target, which filters and queries depend on. It differs from the module path.
-const LOG_TARGET: &str = "hookgate::plugin::host::verify";
-
 pub(super) fn add_to_linker(to: &mut LinkerInstance<'_, CallState>) -> wasmtime::Result<()> {
     type DigestRequest = (wit::DigestAlgorithm, Vec<wit::Segment>);
     type MacRequest = (wit::MacAlgorithm, String, Vec<wit::Segment>, wit::Signature);
@@ -289,8 +286,7 @@ fn is_challenge(setup: &SourceSetup, mac: Mac, parts: &[ResolvedSegment<'_>]) ->
     }
     if let Some(line) = setup.acquire_permit() {
         tracing::info!(
-            target: LOG_TARGET,
-             source = setup.label,
+            source = setup.label,
             left_out = line.suppressed,
             "refused: the signed message could have been signed as a handshake challenge"
         );
@@ -401,7 +397,12 @@ impl<'a> NamedPublicKey<'a> {
                     if let Some(line) = setup.acquire_permit() {
                         let source = &setup.label;
                         let suppressed_lines = line.suppressed;
-                        tracing::info!(target: LOG_TARGET, source, reason, left_out = suppressed_lines, "key by URL refused");
+                        tracing::info!(
+                            source,
+                            reason,
+                            left_out = suppressed_lines,
+                            "key by URL refused"
+                        );
                     }
                     Ok(None)
                 }

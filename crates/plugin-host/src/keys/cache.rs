@@ -19,9 +19,6 @@ use crate::crypto::jwk::KeySet;
 /// The number of sources below which no cache is removed.
 const MIN_SOURCE_CACHES: usize = 64;
 
-/// The released log target, which filters and queries depend on. It differs from the module path.
-const LOG_TARGET: &str = "hookgate::keys";
-
 /// Maximum number of cache entries per source, including cached failures.
 pub(super) const MAX_ENTRIES: usize = 256;
 /// Maximum total size of one source's cache entries and their URLs, in bytes.
@@ -205,7 +202,7 @@ impl KeyCache {
             if let Some(line) = self.observer.permit() {
                 let suppressed_lines = line.suppressed;
                 tracing::warn!(
-                    target: LOG_TARGET, url = %wanted, kept = MAX_ENTRIES, left_out = suppressed_lines,
+                    url = %wanted, kept = MAX_ENTRIES, left_out = suppressed_lines,
                     "the cache of fetched keys is full: a key was not fetched"
                 );
             }
@@ -230,8 +227,7 @@ impl KeyCache {
         } else {
             if let Some(line) = self.observer.permit() {
                 tracing::warn!(
-                    target: LOG_TARGET,
-                     url = %wanted, left_out = line.suppressed,
+                    url = %wanted, left_out = line.suppressed,
                     "too many keys are being fetched for this source: not fetched"
                 );
             }
@@ -271,7 +267,7 @@ impl KeyCache {
         if let Err(error) = &result
             && let Some(line) = self.observer.permit()
         {
-            tracing::warn!(target: LOG_TARGET, url = %wanted, %error, left_out = line.suppressed, "no key could be fetched");
+            tracing::warn!(url = %wanted, %error, left_out = line.suppressed, "no key could be fetched");
         }
         let failure_reason = match &result {
             Err(FetchError::Unavailable(reason)) => Some(reason.clone()),

@@ -17,7 +17,7 @@ use tokio_postgres::types::Type;
 use tokio_util::sync::CancellationToken;
 
 use super::receive::{MissingContents, RECEIVE_SQL, is_drained};
-use super::{LINGER, LOG_TARGET, PostgresQueue, content};
+use super::{LINGER, PostgresQueue, content};
 use crate::batch::{BatchedStatement, Call};
 use crate::client::{Parameter, error_reason, milliseconds, parameter};
 
@@ -169,7 +169,6 @@ impl PostgresBroker {
         }
         for moved in rows.extract_if(.., |row| row.get("is_moved")) {
             tracing::warn!(
-                target: LOG_TARGET,
                 sequence = moved.get::<_, i64>("number"),
                 receives = moved.get::<_, i32>("received"),
                 "a message was moved to the dead-letter queue: it was received `queue.postgres.max_receives` times \

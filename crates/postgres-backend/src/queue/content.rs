@@ -7,7 +7,6 @@ use hookgate_delivery::parking::damaged::{placeholder, salvage};
 use hookgate_delivery::parking::split_body;
 use tokio_postgres::types::Type;
 
-use super::LOG_TARGET;
 use crate::client::{Parameter, parameter};
 
 /// The maximum number of messages that `queue_send` takes.
@@ -80,7 +79,11 @@ pub(super) fn decode(
     {
         return event(message, body);
     }
-    tracing::error!(target: LOG_TARGET, key = group, position, "a message is damaged, and cannot be delivered");
+    tracing::error!(
+        key = group,
+        position,
+        "a message is damaged, and cannot be delivered"
+    );
     let salvaged_event = salvage(content).map(|message| event(message, ""));
     Event {
         receives,

@@ -12,7 +12,6 @@ use tokio::time::{Instant, sleep};
 use tokio_postgres::types::Type;
 use tokio_util::task::AbortOnDropHandle;
 
-use super::LOG_TARGET;
 use crate::client::{Client, error_reason, milliseconds, parameter};
 
 /// The time between two rounds.
@@ -65,7 +64,10 @@ async fn keep_expiring(client: Arc<Client>) {
         match result {
             Ok(true) => continue,
             Err(error) if !was_failing => {
-                tracing::warn!(target: LOG_TARGET, "cannot delete expired deduplication ids: {}", error_reason(error));
+                tracing::warn!(
+                    "cannot delete expired deduplication ids: {}",
+                    error_reason(error)
+                );
             }
             Ok(false) | Err(_) => {}
         }
@@ -92,7 +94,7 @@ async fn keep_vacuuming(client: Arc<Client>, deleted: Arc<AtomicU64>) {
         if deleted.load(Relaxed) >= VACUUM_THRESHOLD {
             deleted.store(0, Relaxed);
             if let Err(error) = vacuum(&client).await {
-                tracing::warn!(target: LOG_TARGET, "cannot vacuum the queue's tables: {error}");
+                tracing::warn!("cannot vacuum the queue's tables: {error}");
             }
         }
         vacuum_duration = started_at.elapsed();

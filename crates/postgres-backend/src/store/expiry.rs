@@ -10,8 +10,6 @@ use super::execute;
 use super::statements::DELETE_EXPIRED;
 use crate::client::Client;
 
-const LOG_TARGET: &str = "hookgate::store::postgres";
-
 /// The time between checks while nothing has expired.
 const IDLE_CHECK_INTERVAL: Duration = Duration::from_mins(5);
 
@@ -27,7 +25,7 @@ pub(crate) fn start(client: &Arc<Client>) -> AbortOnDropHandle<()> {
                 Ok(deleted) if deleted.is_empty() => IDLE_CHECK_INTERVAL,
                 Ok(_) => DELETION_PAUSE,
                 Err(error) => {
-                    tracing::warn!(target: LOG_TARGET, "cannot delete expired claims: {error}");
+                    tracing::warn!("cannot delete expired claims: {error}");
                     IDLE_CHECK_INTERVAL
                 }
             };

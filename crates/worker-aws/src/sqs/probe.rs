@@ -21,7 +21,6 @@ const EXPECTED_ERRORS: [&str; 3] = [
 
 impl Sqs {
     /// Tries each action that a worker needs.
-    #[doc(hidden)]
     pub async fn probe(&self) -> Probes {
         let url = &self.settings.url;
         let get_attributes = self.client.get_queue_attributes().queue_url(url);

@@ -7,6 +7,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use hookgate_delivery::broker::Broker;
 use hookgate_delivery::destination::Deliver;
+use hookgate_delivery::log_target;
 use hookgate_delivery::parking::ParkingError;
 use hookgate_destinations::ConfiguredDestination;
 use hookgate_engine::limits::Limits;
@@ -29,9 +30,6 @@ use super::lost_stores;
 use super::plan::{RemoteQueues, WorkerPlan};
 use super::trace::start_span;
 use crate::replays;
-
-/// The released log target of the worker's startup.
-const LOG_TARGET: &str = "hookgate_consumer::worker";
 
 /// A worker that has been opened from a [`WorkerPlan`].
 pub struct WorkerInstance<D = ConfiguredDestination> {
@@ -68,7 +66,7 @@ impl<D: Deliver> WorkerInstance<D> {
         let payloads = plan
             .payloads
             .map(|location| PayloadStore::new(location, telemetry.payload_errors.clone()));
-        let mut processor = Processor::with_routing(
+        let mut processor = Processor::new(
             plan.routing,
             Arc::new(parking),
             Arc::new(telemetry),
@@ -124,7 +122,7 @@ impl<D: Deliver> WorkerInstance<D> {
             .admin_file()
             .map(|file| std::fs::write(file, address.to_string()))
         {
-            tracing::warn!(target: LOG_TARGET, %error, "the admin listener's address cannot be saved");
+            tracing::warn!(target: log_target::WORKER, %error, "the admin listener's address cannot be saved");
         }
     }
 
@@ -139,7 +137,7 @@ impl<D: Deliver> WorkerInstance<D> {
         let Some((queue, dead_letters)) = queues.next() else {
             return;
         };
-        let engine = Engine::with_processor(
+        let engine = Engine::new(
             queue,
             dead_letters,
             Arc::clone(&self.work),
@@ -200,7 +198,7 @@ impl<D: Deliver> WorkerInstance<D> {
         let urls = queues.urls();
         warning.spawn(async move {
             if let Some(changed) = parking.record_urls(&urls).await {
-                tracing::warn!(target: LOG_TARGET, "{changed}");
+                tracing::warn!(target: log_target::WORKER, "{changed}");
             }
         });
         let max_age = self.work.routing.load().max_age();

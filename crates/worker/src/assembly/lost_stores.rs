@@ -6,6 +6,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use hookgate_delivery::log_target;
 use hookgate_delivery::parking::backlog::settings::STORE_ID;
 use hookgate_engine::telemetry::Telemetry;
 use hookgate_history::{HistoryStore, Location, Recorder};
@@ -46,10 +47,10 @@ pub(super) async fn watch_parking(parking: Arc<AnyParking>, telemetry: Arc<Telem
             let is_lost = found.id != first_id;
             match (telemetry.parking_lost.set(i64::from(is_lost)), is_lost) {
                 (0, true) => {
-                    tracing::error!(target: "hookgate_consumer::worker", "{PARKING_LOST_MESSAGE}");
+                    tracing::error!(target: log_target::WORKER, "{PARKING_LOST_MESSAGE}");
                 }
                 (1, false) => {
-                    tracing::info!(target: "hookgate_consumer::worker", "the parking store was restored");
+                    tracing::info!(target: log_target::WORKER, "the parking store was restored");
                 }
                 _ => {}
             }
@@ -108,7 +109,7 @@ async fn check<F: Future<Output = Option<bool>>>(
     if !settings.contains_key(&name) {
         backlog.put_setting(&name, "true").await.ok()?;
     } else if was_absent {
-        tracing::error!(target: "hookgate_consumer::worker",
+        tracing::error!(target: log_target::WORKER,
             "{store} was emptied, or is not the one that was used before: {consequence}\n\
              hint: delivery continues; check the store's address, or restore it from its backup"
         );

@@ -69,9 +69,18 @@ mod tests {
         let path = directory.path().join("worker.toml");
         super::run(&path, &mut Vec::new()).unwrap();
         std::fs::write(directory.path().join("worker.key"), "an-access-secret").unwrap();
-        let worker = crate::config::load(&path).unwrap().settings;
-        assert_eq!(worker.backoff, Backoff::default());
+        let worker = crate::config::load_worker(&path).unwrap().settings.plan;
+        assert_eq!(worker.routing.backoff, Backoff::default());
         assert_eq!(worker.limits, Limits::default());
-        assert_eq!(worker.destinations["app"].call.max_age(), Some(MAX_AGE));
+        assert_eq!(
+            worker
+                .routing
+                .get("app")
+                .unwrap()
+                .destination
+                .call
+                .max_age(),
+            Some(MAX_AGE)
+        );
     }
 }

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use hookgate_aws::{AwsSettings, queue_region};
 use hookgate_config::document::{Document, Shape};
-use hookgate_config::problem::{KeyPath, Problem, Problems};
+use hookgate_config::problem::{KeyPath, Problems};
 use hookgate_config::secret::{ProcessEnvironment, SecretRef};
 use hookgate_delivery::backoff::Backoff;
 use hookgate_destinations::ConfiguredDestination;
@@ -276,19 +276,7 @@ pub(crate) fn default_queue_keys() -> QueueKeys {
     GatewayListener::default().queue_keys("worker", &SecretRef::File("worker.key".into()))
 }
 
-/// Reads the gateway's configuration and builds a worker that consumes its queue.
-pub fn load(path: &Path, to: &DestinationFlags<'_>) -> Result<Loaded, Problems> {
-    let loaded = load_with(path, to, RequestMode::default(), false)?;
-    if loaded.settings.1.aws_proxy.is_some() {
-        let mut problems = loaded.problems;
-        let message = "this key is not supported by `gateway::load`";
-        problems.add(Problem::error(KeyPath::new(&["aws", "proxy"]), message));
-        return Err(problems);
-    }
-    Ok(loaded.map(|(worker, _)| worker))
-}
-
-/// Like [`load`], with `--request` and `aws.proxy`. With `offline`, secrets in AWS are skipped.
+/// Reads the gateway's configuration and builds a worker that consumes its queue. With `offline`, secrets in AWS are skipped.
 pub(crate) fn load_with(
     path: &Path,
     to: &DestinationFlags<'_>,

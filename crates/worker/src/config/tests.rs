@@ -19,7 +19,9 @@ pub(super) fn load_text(text: &str, files: &[(&str, &str)]) -> Result<Loaded, Pr
     for (name, text) in files.iter().chain([&("worker.toml", text)]) {
         std::fs::write(directory.path().join(name), text).unwrap();
     }
-    load(&directory.path().join("worker.toml"))
+    load_file(&directory.path().join("worker.toml"), |file, loader| {
+        Some(read_worker_only(&file, loader)?.0)
+    })
 }
 
 fn problem_report(loaded: Result<Loaded, Problems>) -> String {
@@ -184,7 +186,7 @@ fn load_with_gateway(text: &str, url: &str) -> Result<Loaded, Problems> {
     let path = directory.path().join("hookgate.toml");
     std::fs::write(&path, text).unwrap();
     std::fs::write(path.with_file_name("b.key"), "secret").unwrap();
-    gateway::load(
+    let loaded = gateway::load_with(
         &path,
         &gateway::DestinationFlags {
             url,
@@ -192,7 +194,10 @@ fn load_with_gateway(text: &str, url: &str) -> Result<Loaded, Problems> {
             secrets: &[],
             allow_private: false,
         },
-    )
+        hookgate_net::forward::RequestMode::default(),
+        false,
+    );
+    Ok(loaded?.map(|(worker, _)| worker))
 }
 
 const LISTEN_SECTION: &str =

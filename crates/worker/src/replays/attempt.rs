@@ -9,6 +9,7 @@ use hookgate_delivery::breaker::ProbeOrder;
 use hookgate_delivery::breaker::throttle::{KeyDigest, ThrottlePermit};
 use hookgate_delivery::destination::pace::Pace;
 use hookgate_delivery::destination::{Deliver, TemplatedHead};
+use hookgate_delivery::log_target;
 use hookgate_delivery::outcome::{FailedAttempt, Failure, ResponseCapture};
 use hookgate_delivery::parking::Parking;
 use hookgate_engine::processing::items::ItemBatch;
@@ -21,8 +22,6 @@ use hookgate_history::{Replay, ReplayOutcome, ReplayRequest};
 use hookgate_message::{Message, REPLAYED, Received};
 use tokio::time::{Instant, timeout_at};
 use tokio_util::sync::CancellationToken;
-
-use super::LOG_TARGET;
 
 const REMOVED_REASON: &str = "the destination was removed from the configuration";
 
@@ -277,7 +276,7 @@ impl<D: Deliver, P: Parking> Attempt<D, P> {
     fn log_failure(&self, event: &Received<'_>, error: &str) {
         let replay = self.replay.id;
         let destination = &self.destination;
-        tracing::warn!(target: LOG_TARGET,
+        tracing::warn!(target: log_target::WORKER,
             replay,
             id = event.id,
             key = event.group,
@@ -296,7 +295,6 @@ mod tests {
     use hookgate_delivery::testing::memory::MemoryParking;
     use hookgate_delivery::testing::sample;
     use hookgate_engine::limits::Limits;
-    use hookgate_engine::processing::Work;
     use hookgate_engine::routing::route::Route;
 
     use super::*;
@@ -327,15 +325,18 @@ mod tests {
                 rest: Duration::from_secs(5),
             }),
         };
-        let work = Work {
-            destinations: [("app".to_owned(), destination)].into(),
-            routes: vec![Route::all_to("app")],
-            parking: Arc::default(),
-            backoff: Backoff::default(),
-            telemetry: Arc::default(),
-            stop: CancellationToken::new(),
-        };
-        Arc::new(Processor::new(work, &Limits::default()))
+        let routing = Routing::plain(
+            [("app".to_owned(), destination)].into(),
+            vec![Route::all_to("app")],
+            Backoff::default(),
+        );
+        Arc::new(Processor::new(
+            routing,
+            Arc::default(),
+            Arc::default(),
+            CancellationToken::new(),
+            &Limits::default(),
+        ))
     }
 
     #[tokio::test(start_paused = true)]

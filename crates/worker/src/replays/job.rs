@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use hookgate_delivery::clock::wall_ms;
 use hookgate_delivery::destination::Deliver;
+use hookgate_delivery::log_target;
 use hookgate_delivery::parking::{Parking, ParkingError};
 use hookgate_engine::processing::Processor;
 use hookgate_history::{
@@ -17,8 +18,8 @@ use tokio::time::{Instant, sleep, timeout, timeout_at};
 use tokio_util::sync::CancellationToken;
 
 use super::attempt::target_destinations;
+use super::lease_duration;
 use super::queue::EarlierFailures;
-use super::{LOG_TARGET, lease_duration};
 
 /// The interval between renewals of the lease. A renewal also reports a cancellation.
 const RENEWAL_INTERVAL: Duration = Duration::from_secs(1);
@@ -110,7 +111,7 @@ impl<D: Deliver, P: Parking> Job<D, P> {
         }
         let counts = self.progress.counts;
         tracing::info!(
-            target: LOG_TARGET,
+            target: log_target::WORKER,
             replay = self.replay.id,
             total = self.progress.total,
             delivered = counts.get(ReplayOutcome::Delivered),

@@ -18,17 +18,19 @@ async fn output(line: &str) -> String {
     cli::expect(&mut command, 0).await.stdout
 }
 
+/// The commands of earlier releases that the changelog declares as removed.
+const REMOVED_COMMANDS: [&str; 2] = ["hookgate replay", "hookgate parked replay"];
+
+/// Returns whether a name of an earlier release is a removed command, or one of its flags.
+pub fn is_removed(name: &str) -> bool {
+    let (command, _) = name.split_once(" --").unwrap_or((name, ""));
+    REMOVED_COMMANDS.contains(&command)
+}
+
 /// Returns every command, alone and with each of its long flags.
 async fn commands_and_flags() -> Vec<String> {
     let mut names = Vec::new();
-    // No help lists the last two.
-    let roots = [
-        "hookgate",
-        "hookgate-worker",
-        "hookgate replay",
-        "hookgate parked replay",
-    ];
-    let mut unvisited = Vec::from(roots.map(str::to_owned));
+    let mut unvisited = vec!["hookgate".to_owned(), "hookgate-worker".to_owned()];
     while let Some(command) = unvisited.pop() {
         let help = output(&format!("{command} --help")).await;
         let mut heading = "";

@@ -155,7 +155,10 @@ async fn every_released_command_flag_metric_and_provider_still_exists() {
             }
         }
         let now = surface::current_surface(&deployment.gateway, &worker).await;
-        let removed_items: Vec<_> = released_surface.difference(&now).collect();
+        let removed_items: Vec<_> = released_surface
+            .difference(&now)
+            .filter(|name| !surface::is_removed(name))
+            .collect();
         assert!(removed_items.is_empty(), "{release} had {removed_items:#?}");
     }
 }

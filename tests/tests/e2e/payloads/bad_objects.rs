@@ -83,6 +83,6 @@ async fn a_worker_without_a_payload_store_parks_the_event_until_it_has_one() {
     assert!(site.application.requests().is_empty());
 
     let _gateway = site.restart_with_store(gateway, true, &settings).await;
-    site.run("parked replay --all").await;
+    site.run("parked retry --wait --all").await;
     site.until_received(&large_event("a1"), 1).await;
 }

@@ -75,7 +75,7 @@ async fn a_backup_restores_parked_queued_and_spilled_events() {
         .unwrap();
     }
     let _gateway = restored_site.serve().await;
-    restored_site.run("parked replay --all").await;
+    restored_site.run("parked retry --wait --all").await;
     for id in ["a1", "b1", "b2"] {
         restored_site.until_received(&large_event(id), 1).await;
     }

@@ -47,7 +47,7 @@ async fn parked_events_outlive_their_large_objects() {
     let show_output = site.run("parked show").await;
     assert_contains(&show_output, "kept/");
     assert!(!show_output.contains("xxxxxxxx"));
-    site.run("parked replay --all").await;
+    site.run("parked retry --wait --all").await;
     site.until_received(&large_event("a1"), 2).await;
     site.until_received(&large_event("a2"), 1).await;
     site.until_objects("kept", 0).await;
@@ -77,14 +77,14 @@ async fn a_worker_without_the_store_does_not_share_a_copy_between_backlogs() {
     let gateway = site
         .restart_with_store(gateway, false, &[&stores, &two_destinations])
         .await;
-    site.try_run("parked replay --all").await;
+    site.try_run("parked retry --wait --all").await;
     site.until_prints("parked show", "no payload store is configured")
         .await;
     let _gateway = site
         .restart_with_store(gateway, true, &[&stores, &two_destinations])
         .await;
     site.run("destinations pause acme/other").await;
-    let _replay = site.command("parked replay --all").spawn().unwrap();
+    let _replay = site.command("parked retry --wait --all").spawn().unwrap();
     site.until_received(&large_event("a1"), 1).await;
     site.until_objects("kept", 1).await;
     site.run("destinations resume acme/other").await;

@@ -78,7 +78,7 @@ async fn a_kill_before_a_copy_is_deleted_does_not_repeat_the_event() {
     gateway.terminate().await.unwrap();
     let mut victim = site.serve_with("before-unkeep=return").await;
     // The command fails if the gateway is killed while the command waits for the result.
-    site.try_run("parked replay --all").await;
+    site.try_run("parked retry --wait --all").await;
     let exit_status = tokio::time::timeout(DEADLINE, victim.wait()).await;
     assert!(!exit_status.unwrap().unwrap().success());
     assert_eq!(site.objects("kept").len(), 1);

@@ -105,7 +105,7 @@ async fn parked_events_are_managed_while_serving_and_after_a_stop() {
     }
     until_drained(&gateway).await;
     site.until_logged("(`hookgate parked show`)").await;
-    site.expect("parked replay --all", 1, "`hookgate parked show`")
+    site.expect("parked retry --wait --all", 1, "`hookgate parked show`")
         .await;
     site.configure(&format!(
         "[parking]\npath = 'new'\n{}",
@@ -117,7 +117,7 @@ async fn parked_events_are_managed_while_serving_and_after_a_stop() {
     gateway.stop().await;
 
     site.expect("parked show", 0, "acme/app").await;
-    site.expect("parked replay --all", 1, "no worker is running here")
+    site.expect("parked retry --wait --all", 1, "no worker is running here")
         .await;
     site.run("parked skip --key acme.orders.a", 0).await;
     let _gateway = site.serve().await;

@@ -106,7 +106,7 @@ async fn a_timeline_follows_an_event_through_parking_and_survives_a_kill() {
         );
 
         application.mock.recover();
-        site.run("parked replay --key acme.orders.a", 0).await;
+        site.run("parked retry --wait --key acme.orders.a", 0).await;
         site.until_found("--state delivered", &["a1", "a2", "c1"])
             .await;
         send(&gateway, "acme", "d1").await;

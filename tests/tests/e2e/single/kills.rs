@@ -1,6 +1,6 @@
 //! Kills or stops the single process under load. No accepted event may be lost, and each key must keep its order.
 
-use hookgate_consumer::failpoint as worker;
+use hookgate_delivery::failpoint as worker;
 use hookgate_tests::poll::DEADLINE;
 
 use super::load::{Load, filter_by_key};

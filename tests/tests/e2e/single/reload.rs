@@ -127,7 +127,7 @@ async fn events_that_wait_for_a_removed_destination_are_parked_with_that_reason(
 
     application.mock.recover();
     assert!(site.reload(&gateway, &application.tenant("acme", "")).await);
-    site.expect("parked replay --all", 0, "1 of 1 key unparked")
+    site.expect("parked retry --wait --all", 0, "1 of 1 key unparked")
         .await;
     application.assert_receives(&["acme a1", "acme a2"]).await;
 }

@@ -110,14 +110,6 @@ async fn a_short_token_is_a_configuration_error() {
 }
 
 #[tokio::test]
-async fn the_library_does_not_load_a_file_whose_token_it_would_ignore() {
-    let site = site_with_token(TOKEN).await;
-    let loaded = hookgate_consumer::config::load(&site.path().join("worker.toml"));
-    let problems = loaded.err().expect("an error").to_string();
-    assert_contains(&problems, "`hookgate-worker run`");
-}
-
-#[tokio::test]
 async fn host_names_are_checked_only_if_some_are_configured_and_never_for_monitoring() {
     let site = WorkerSite::new("").await;
     let worker = site.worker("").await;

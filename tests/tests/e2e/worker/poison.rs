@@ -4,7 +4,7 @@
 
 use std::ops::Range;
 
-use hookgate_consumer::failpoint::{self as at, ALL};
+use hookgate_delivery::failpoint::{self as at, ALL};
 use hookgate_tests::poll::DEADLINE;
 
 use super::*;

@@ -99,7 +99,6 @@ impl<P: Parking, F: Fn(&Event) -> bool> Selection<'_, P, F> {
 
 impl Command {
     /// Runs a `drop` on only the selected events of `tenant`, whether they are parked or wait in a backlog.
-    #[doc(hidden)]
     pub async fn drop_selected(
         &self,
         parking: &impl Parking,

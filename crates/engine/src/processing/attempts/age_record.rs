@@ -7,12 +7,12 @@
 use std::time::Duration;
 
 use hookgate_delivery::clock::wall_ms;
+use hookgate_delivery::log_target;
 use hookgate_delivery::parking::{Parking, ParkingError};
 use hookgate_interfaces::reserved::ReservedKey;
 use hookgate_message::Received;
 use serde::{Deserialize, Serialize};
 
-use crate::processing::LOG_TARGET;
 use crate::telemetry::Telemetry;
 
 /// The stored JSON. Times are in milliseconds since the Unix epoch.
@@ -95,7 +95,7 @@ impl<'a, P: Parking> AgeRecord<'a, P> {
         let log = |error: &ParkingError| {
             if let Some(line) = self.telemetry.parking_error_permit("age") {
                 tracing::warn!(
-                    target: LOG_TARGET, %error, id = self.event.id, left_out = line.suppressed,
+                    target: log_target::EVENTS, %error, id = self.event.id, left_out = line.suppressed,
                     "the age of a failing event is not stored"
                 );
             }

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use hookgate_delivery::clock::wall_ms;
 use hookgate_delivery::destination::Deliver;
+use hookgate_delivery::log_target;
 use hookgate_delivery::parking::backlog::cursor::EntryCursor;
 use hookgate_delivery::parking::backlog::key::{KeyBacklog, Release};
 use hookgate_delivery::parking::backlog::mixed_fleet::CopiedRange;
@@ -16,7 +17,6 @@ use hookgate_message::Received;
 use super::BacklogWorker;
 use super::entry::{RoutedEvent, inherited_reason};
 use super::route_rules::{Handover, RouteRules};
-use crate::processing::LOG_TARGET;
 use crate::routing::Routing;
 use crate::routing::changes::without;
 
@@ -151,7 +151,7 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
         }
         if has_copied {
             tracing::warn!(
-                target: LOG_TARGET, key = record.id.key, destination = name,
+                target: log_target::EVENTS, key = record.id.key, destination = name,
                 "this worker did not see the routes change: waiting events were copied to their new destinations, and also stay"
             );
         }

@@ -5,6 +5,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use hookgate_delivery::failpoint;
+use hookgate_delivery::log_target;
 use hookgate_delivery::parking::backlog::key::{KeyBacklog, LeaseResult};
 use hookgate_delivery::parking::backlog::record::{BacklogState, PlacedEntry};
 use hookgate_delivery::parking::lease_duration;
@@ -13,7 +14,7 @@ use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
 use crate::processing::report::report_parked;
-use crate::processing::{LOG_TARGET, Processor, Waiting, WorkLease};
+use crate::processing::{Processor, Waiting, WorkLease};
 use crate::telemetry::Telemetry;
 
 /// How long after a write an operator's retry may continue without checking that it has not been stopped.
@@ -84,7 +85,7 @@ impl<'a> EntryLease<'a> {
             Err(error) => {
                 if let Some(line) = self.telemetry.parking_error_permit("lease") {
                     tracing::warn!(
-                        target: LOG_TARGET, %error, key = key.id().key, left_out = line.suppressed,
+                        target: log_target::EVENTS, %error, key = key.id().key, left_out = line.suppressed,
                         "the lease on a key of the backlog could not be written"
                     );
                 }

@@ -8,6 +8,7 @@ use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use hookgate_delivery::broker::RETRY_DELAY;
 use hookgate_delivery::clock::wall_ms;
 use hookgate_delivery::destination::Deliver;
+use hookgate_delivery::log_target;
 use hookgate_delivery::parking::backlog::settings::BacklogSettings;
 use hookgate_delivery::parking::backlog::{BacklogSize, BacklogSnapshot};
 use hookgate_delivery::parking::{Parking, ParkingError};
@@ -16,7 +17,6 @@ use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::{BacklogRuntime, BacklogWorker};
-use crate::processing::LOG_TARGET;
 
 /// How often the age of each backlog is read, and its due keys are searched without a local reason.
 const SLOW_POLL_INTERVAL: Duration = Duration::from_secs(5);
@@ -75,7 +75,7 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
             if let Err(error) = self.poll(is_full || !requests.is_empty()).await {
                 if let Some(line) = self.work.telemetry.parking_error_permit("overview") {
                     tracing::error!(
-                        target: LOG_TARGET, %error, left_out = line.suppressed,
+                        target: log_target::EVENTS, %error, left_out = line.suppressed,
                         "the parking store failed: backlogs and pauses cannot be read"
                     );
                 }
@@ -189,9 +189,9 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
 
     fn log_switch(&self, was_enabled: bool, is_enabled: bool) {
         match (self.runtime.loaded.is_cancelled(), was_enabled, is_enabled) {
-            (true, false, true) => tracing::info!(target: LOG_TARGET, "the backlog is on"),
+            (true, false, true) => tracing::info!(target: log_target::EVENTS, "the backlog is on"),
             (false, _, false) | (true, true, false) => tracing::warn!(
-                target: LOG_TARGET,
+                target: log_target::EVENTS,
                 "the backlog is off, so one destination can delay the others: see `{} migrate --help`", program::name()
             ),
             _ => {}

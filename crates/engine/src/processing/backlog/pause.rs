@@ -6,11 +6,11 @@ use std::sync::{MutexGuard, PoisonError};
 use hookgate_delivery::breaker::Breaker;
 use hookgate_delivery::clock::wall_ms;
 use hookgate_delivery::destination::Deliver;
+use hookgate_delivery::log_target;
 use hookgate_delivery::parking::backlog::settings::BacklogSettings;
 use hookgate_delivery::parking::{Parking, ParkingError};
 
 use super::{BacklogRuntime, BacklogWorker};
-use crate::processing::LOG_TARGET;
 use crate::routing::state::StoredPause;
 use crate::routing::tenant::{TenantMode, held_backlog};
 
@@ -74,7 +74,7 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
                 && self.former_owner(&name).is_some()
             {
                 settings.forget(&*self.runtime.backlog.store, &name).await?;
-                tracing::info!(target: LOG_TARGET, destination = name, "the pause of a deleted destination has been removed");
+                tracing::info!(target: log_target::EVENTS, destination = name, "the pause of a deleted destination has been removed");
             }
         }
         Ok(())
@@ -107,7 +107,7 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
                 && let Some(line) = self.work.telemetry.parking_error_permit("pause")
             {
                 tracing::warn!(
-                    target: LOG_TARGET, %error, destination = name, left_out = line.suppressed,
+                    target: log_target::EVENTS, %error, destination = name, left_out = line.suppressed,
                     "a destination's pause is not stored yet"
                 );
             }

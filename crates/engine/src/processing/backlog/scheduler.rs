@@ -13,13 +13,13 @@ use hookgate_delivery::broker::RETRY_DELAY;
 use hookgate_delivery::clock::wall_ms;
 use hookgate_delivery::destination::Deliver;
 use hookgate_delivery::destination::pace::Pace;
+use hookgate_delivery::log_target;
 use hookgate_delivery::parking::backlog::record::{BacklogId, BacklogState, KeyRecord};
 use hookgate_delivery::parking::{Parking, ParkingError};
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::{BacklogRuntime, BacklogWorker};
-use crate::processing::LOG_TARGET;
 use crate::processing::fair_budget::{Demand, EqualShares, Grant};
 use crate::processing::rate::RateSchedule;
 
@@ -315,7 +315,7 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
                 Err(error) => {
                     if let Some(line) = self.work.telemetry.parking_error_permit("due") {
                         tracing::error!(
-                            target: LOG_TARGET, %error, destination = name, left_out = line.suppressed,
+                            target: log_target::EVENTS, %error, destination = name, left_out = line.suppressed,
                             "a backlog cannot be read"
                         );
                     }

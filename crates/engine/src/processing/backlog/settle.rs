@@ -4,6 +4,7 @@ use hookgate_delivery::broker::RETRY_DELAY;
 use hookgate_delivery::destination::Deliver;
 use hookgate_delivery::event::Event;
 use hookgate_delivery::failpoint;
+use hookgate_delivery::log_target;
 use hookgate_delivery::parking::backlog::key::{KeyBacklog, Release, RemovalReason};
 use hookgate_delivery::parking::backlog::record::{
     BacklogId, BacklogState, KeyRecord, PlacedEntry,
@@ -15,7 +16,6 @@ use hookgate_interfaces::reserved::ReservedKey;
 use hookgate_message::Received;
 
 use super::BacklogWorker;
-use crate::processing::LOG_TARGET;
 use crate::processing::attempts::{AttemptResult, Undelivered};
 use crate::processing::report::{report_failed_again, report_parked};
 
@@ -45,7 +45,7 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
     pub(super) fn log_failure(&self, id: &BacklogId, error: &ParkingError) {
         if let Some(line) = self.work.telemetry.parking_error_permit("backlog") {
             tracing::error!(
-                target: LOG_TARGET, %error, key = id.key, destination = id.destination, left_out = line.suppressed,
+                target: log_target::EVENTS, %error, key = id.key, destination = id.destination, left_out = line.suppressed,
                 "the parking store failed: this key's backlog waits until it recovers"
             );
         }
@@ -124,7 +124,7 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
                     .history
                     .parked(event, &failed.destination, &failed.error);
                 tracing::warn!(
-                    target: LOG_TARGET, key = event.group(), destination = failed.destination,
+                    target: log_target::EVENTS, key = event.group(), destination = failed.destination,
                     events = key.record().map(|record| record.events), reason = failed.error,
                     "a change of the routes leaves events waiting"
                 );

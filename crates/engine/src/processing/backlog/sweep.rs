@@ -8,13 +8,13 @@ use std::time::Duration;
 use futures_util::{StreamExt as _, stream};
 use hookgate_delivery::clock::{milliseconds, wall_ms};
 use hookgate_delivery::destination::Deliver;
+use hookgate_delivery::log_target;
 use hookgate_delivery::parking::backlog::record::{BacklogId, MAX_CLOCK_SKEW};
 use hookgate_delivery::parking::{KEYS_PAGE_SIZE, Parking, ParkingError};
 use tokio::time::Instant;
 
 use super::BacklogWorker;
 use super::route_rules::RouteRules;
-use crate::processing::LOG_TARGET;
 use crate::routing::tenant::{TenantMode, held_backlog, is_held};
 
 /// The delay between two rounds.
@@ -49,7 +49,7 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
                 && let Some(line) = self.work.telemetry.parking_error_permit("sweep")
             {
                 tracing::error!(
-                    target: LOG_TARGET, %error, left_out = line.suppressed,
+                    target: log_target::EVENTS, %error, left_out = line.suppressed,
                     "the parking store failed: waiting events cannot follow changes of the routes"
                 );
             }

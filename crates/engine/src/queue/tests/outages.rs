@@ -91,20 +91,23 @@ impl Scenario {
             script: script.into(),
             attempts: Mutex::default(),
         };
-        let work = Work {
-            destinations: [("app".to_owned(), Destination { call, breaker })].into(),
-            routes: vec![Route::all_to("app")],
-            parking: Arc::new(FileParking::open(directory.path()).unwrap()),
-            backoff: Backoff::default(),
-            telemetry: Arc::default(),
-            stop: CancellationToken::new(),
-        };
+        let routing = Routing::plain(
+            [("app".to_owned(), Destination { call, breaker })].into(),
+            vec![Route::all_to("app")],
+            Backoff::default(),
+        );
         let queue = FakeBroker::default();
         // While the retention is unknown, each waiting event asks for it every second, which is slow over days.
         queue.state().retention = Some(Duration::from_hours(14 * 24));
-        let mut work = Processor::new(work, &Limits::default());
+        let mut work = Processor::new(
+            routing,
+            Arc::new(FileParking::open(directory.path()).unwrap()),
+            Arc::default(),
+            CancellationToken::new(),
+            &Limits::default(),
+        );
         work.backlog.take_if(|_| !has_backlog);
-        let engine = Engine::with_processor(queue.clone(), None, Arc::new(work), Limits::default());
+        let engine = Engine::new(queue.clone(), None, Arc::new(work), Limits::default());
         let task_engine = Arc::clone(&engine);
         let engine_task =
             tokio::spawn(async move { task_engine.pull_loop(&mut KeyTasks::start()).await });

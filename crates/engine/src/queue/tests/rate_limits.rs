@@ -63,23 +63,26 @@ impl LimitedWorker {
             let breaker = Breaker::with_growing_cooldown(breaker::Limits::default());
             (name.to_owned(), Destination { call, breaker })
         };
-        let work = Work {
-            destinations: [("app", interval), ("other", Duration::ZERO)]
+        let routing = Routing::plain(
+            [("app", interval), ("other", Duration::ZERO)]
                 .map(destination)
                 .into(),
-            routes: ["app", "other"].map(Route::all_to).into(),
-            parking: Arc::clone(&harness.parking),
-            backoff: Backoff {
+            ["app", "other"].map(Route::all_to).into(),
+            Backoff {
                 attempts: 1,
                 ..Backoff::default()
             },
-            telemetry: Arc::default(),
-            stop: harness.stop.clone(),
-        };
-        let mut work = Processor::new(work, &harness.limits);
+        );
+        let mut work = Processor::new(
+            routing,
+            Arc::clone(&harness.parking),
+            Arc::default(),
+            harness.stop.clone(),
+            &harness.limits,
+        );
         work.backlog.take_if(|_| !has_backlog);
         let work = Arc::new(work);
-        let engine = Engine::with_processor(
+        let engine = Engine::new(
             harness.queue.clone(),
             None,
             Arc::clone(&work),

@@ -111,10 +111,6 @@ fn each_mistake_in_tls_proxies_and_retries_is_named() {
         ),
         ("request = 'get'", "original"),
         ("[retry]\nmax_age = '0'", "greater than zero"),
-        (
-            "[aws]\nproxy = 'http://proxy.test'",
-            "not supported by `config::load`",
-        ),
     ]);
 }
 

@@ -37,7 +37,7 @@ async fn send_record_and_replay_work_with_a_source_created_through_the_api() {
         .await;
     assert_contains(&recorder.next_line().await, "deliveries/");
     application.assert_receives(&["acme a1"]).await;
-    site.expect("replay --sign deliveries", 0, "hookgate-duplicate")
+    site.expect("record send --sign deliveries", 0, "hookgate-duplicate")
         .await;
 }
 

@@ -3,12 +3,11 @@
 use super::{KeyBacklog, RemovalReason, set_state};
 use crate::clock::wall_ms;
 use crate::event::Event;
+use crate::log_target;
 use crate::parking::ParkingError;
 use crate::parking::backlog::record::{BacklogState, KeyRecord, PlacedEntry, RetryRate};
 use crate::parking::backlog::store::{KeyChange, after_position};
 use crate::parking::backlog::usage::stored_bytes;
-
-const LOG_TARGET: &str = "hookgate_consumer::work";
 
 /// The maximum number of entries that one write removes. A DynamoDB transaction has at most 100 items, and an entry at
 /// most four.
@@ -100,7 +99,7 @@ impl KeyBacklog {
             record.first.clone_from(&found.position);
             next_entry = Some(found);
         }
-        tracing::trace!(target: LOG_TARGET, id = ?self.id, ?remove, ?reason, "removing entries");
+        tracing::trace!(target: log_target::EVENTS, id = ?self.id, ?remove, ?reason, "removing entries");
         let change = KeyChange {
             remove,
             ..self.record_change((record.events > 0).then_some(record))

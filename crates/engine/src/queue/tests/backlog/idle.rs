@@ -39,24 +39,27 @@ async fn calls_while_paused(destination_count: usize) -> usize {
     let messages = Arc::new(AtomicUsize::new(0));
     let effects = Effects::default();
     let stop = CancellationToken::new();
-    let work = Work {
-        destinations: names
+    let routing = Routing::plain(
+        names
             .iter()
             .map(|name| (name.clone(), destination(effects.clone())))
             .collect(),
-        routes: vec![Route {
+        vec![Route {
             to: names.clone(),
             ..Route::all_to("")
         }],
-        parking: Arc::new(store.with_link(CountingLink(Arc::clone(&messages)), false)),
-        backoff: Backoff::default(),
-        telemetry: Arc::<Telemetry>::default(),
-        stop: stop.clone(),
-    };
+        Backoff::default(),
+    );
     let limits = Limits::default();
-    let work = Arc::new(Processor::new(work, &limits));
+    let work = Arc::new(Processor::new(
+        routing,
+        Arc::new(store.with_link(CountingLink(Arc::clone(&messages)), false)),
+        Arc::<Telemetry>::default(),
+        stop.clone(),
+        &limits,
+    ));
     let queue = FakeBroker::default();
-    let engine = Engine::with_processor(queue.clone(), None, work, limits);
+    let engine = Engine::new(queue.clone(), None, work, limits);
     let scenario = async {
         sleep(seconds(1)).await;
         queue.send(sample("a", "a0", 0).received(wall_ms()));
