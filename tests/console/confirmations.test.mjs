@@ -297,3 +297,18 @@ scenario('a retry asks first if the routes would drop or move events', {}, async
   await press('Retry 2 keys');
   await until('all events have moved', async () => sample.accepted.filter((request) => request.startsWith('/crm')).length === 4);
 });
+
+scenario('the question for a skip names the later events that the routes drop', {}, async ({ sample, page, signInAs, open, sees, press }) => {
+  await sample.addTenant('acme');
+  await sample.api('DELETE', 'tenants/acme/routes/all');
+  await sendAll(sample, ['a1', 'a2', 'a3']);
+  await untilParked(sample, 3);
+  await sample.api('PUT', 'tenants/acme/routes/all', { to: [] });
+  await signInAs();
+  await open(KEY_PAGE);
+  assert.match(await ask(page, 'Skip'), /The current routes then drop 2 events/);
+  await press('Skip the event');
+  await sees('Removed the event a1');
+  await until('the other events are dropped', async () => !(await parked(sample)));
+  assert.deepEqual(sample.accepted, []);
+});

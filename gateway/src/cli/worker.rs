@@ -154,6 +154,19 @@ impl ConfigFile {
 }
 
 impl WorkerLocator for ConfigFile {
+    fn retry_rules(&self) -> Option<TenantRules> {
+        let (loaded, _) = self.load_config().ok()?;
+        // Without routes, the consumers are the user's own programs.
+        if !loaded.settings.worker.sections.delivers() {
+            return None;
+        }
+        let previewers = Mutex::new(Previewers::new(loaded));
+        Some(Arc::new(move |tenant| {
+            let (previewer, _) = previewers.lock().ok()?.get(tenant).ok()?;
+            Some(previewer.into_retry_rules())
+        }))
+    }
+
     fn parking(&self) -> Result<(ParkingSettings, Option<Proxy>), CommandError> {
         let (loaded, mut fetched) = self.load_config()?;
         let settings = &loaded.settings;
@@ -234,16 +247,7 @@ impl WorkerLocator for ParkingLocation {
     }
 
     fn retry_rules(&self) -> Option<TenantRules> {
-        let (loaded, _) = self.file.load_config().ok()?;
-        // Without routes, the consumers are the user's own programs.
-        if !loaded.settings.worker.sections.delivers() {
-            return None;
-        }
-        let previewers = Mutex::new(Previewers::new(loaded));
-        Some(Arc::new(move |tenant| {
-            let (previewer, _) = previewers.lock().ok()?.get(tenant).ok()?;
-            Some(previewer.into_retry_rules())
-        }))
+        self.file.retry_rules()
     }
 
     fn record(&self, command: &Command, keys: &[Row], err: &mut dyn Write) {

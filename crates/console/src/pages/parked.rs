@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use super::plan;
 use crate::client::{ApiCall, Problem, Result};
 use crate::model::List;
-use crate::view::components::{action_button, badge, confirmation, empty_state, table};
+use crate::view::components::{action_button, badge, confirmation, empty_state, notice, table};
 use crate::view::format::{count, number, time_ago};
 use crate::view::layout::{Page, Reply};
 use crate::view::message::Message;
@@ -81,6 +81,38 @@ fn describe_removal(action: &str, key: &ParkedKey) -> String {
     }
 }
 
+/// Returns a phrase such as `drop 2 events and move 1 event`, unless the routes do neither. Each number says whether its events move.
+pub(super) fn describe_rerouting(groups: &[(bool, u64)]) -> Option<String> {
+    let parts = [("drop", false), ("move", true)].map(|(verb, is_moved)| {
+        let selected = groups.iter().filter(|group| group.0 == is_moved);
+        let events = selected.map(|(_, events)| events).sum();
+        (events > 0).then(|| format!("{verb} {}", count(events, "event")))
+    });
+    parts
+        .into_iter()
+        .flatten()
+        .reduce(|one, other| format!("{one} and {other}"))
+}
+
+/// Says what the routes do with the events that follow a skipped one.
+fn rerouting_after_skip(key: &ParkedKey) -> Option<String> {
+    let rerouting = key.rerouting.as_ref()?;
+    let groups: Vec<_> = rerouting
+        .events
+        .iter()
+        .map(|it| (it.to.is_some(), it.count))
+        .collect();
+    let certain = describe_rerouting(&groups).map(|text| format!("then {text}"));
+    let possible = (rerouting.unexamined > 0).then(|| {
+        format!(
+            "may drop or move {} that could not be examined",
+            count(rerouting.unexamined, "event")
+        )
+    });
+    let parts: Vec<_> = certain.into_iter().chain(possible).collect();
+    Some(format!("the current routes {}", parts.join(", and ")))
+}
+
 /// Shows the question for `skip` or `drop` as a dry run answers it, unless the action would remove nothing.
 async fn removal_question(visit: &Visit, action: &str, filter: &[(&str, &str)]) -> Markup {
     let (label, button, consequence) = match action {
@@ -101,6 +133,7 @@ async fn removal_question(visit: &Visit, action: &str, filter: &[(&str, &str)]) 
             @let hidden = [filter, &[(plan::FIELD, &id)]].concat();
             // An update closes a question whose markup has changed, so one that was opened for an earlier failure does not stay open.
             @let button = html! {
+                @if let Some(text) = rerouting_after_skip(key) { (notice("warn", &text, None)) }
                 div data-error=[key.events.first().and_then(|event| event.error.as_ref())] {
                     (action_button(&visit.link("/parked/key"), action, button, "danger", &hidden))
                 }
@@ -237,7 +270,11 @@ fn describe_result(action: &str, key: &ParkedKey) -> Message {
             ),
             Some("the other items of its event are delivered in order"),
         ),
-        _ => Message::done(&format!("removed {}", describe_removal(action, key))),
+        _ => Message::new(
+            "good",
+            &format!("removed {}", describe_removal(action, key)),
+            rerouting_after_skip(key).as_deref(),
+        ),
     }
 }
 
@@ -246,7 +283,8 @@ pub(crate) async fn change(visit: Arc<Visit>) -> Result<Reply> {
     let action = visit.fields.get("action").unwrap_or_default();
     let call = match action {
         "stop" => ApiCall::new(Method::POST, "/parked"),
-        _ => plan::confirmed(&visit, Method::POST, "/parked"),
+        "skip" | "drop" => plan::confirmed(&visit, Method::POST, "/parked"),
+        _ => return Err(Problem::not_found("action")),
     };
     let filter = visit.fields.select(&FILTER);
     let call = call.with_json(&change_request(action, &filter));

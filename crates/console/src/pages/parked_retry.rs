@@ -73,20 +73,10 @@ impl Effects {
         }
     }
 
-    /// Returns a phrase such as `drop 2 events and move 1 event`, unless the routes do neither.
     fn describe(&self) -> Option<String> {
-        let parts = [("drop", false), ("move", true)].map(|(verb, is_moved)| {
-            let groups = self
-                .groups
-                .values()
-                .filter(|(.., first)| first.to.is_some() == is_moved);
-            let events = groups.map(|(events, ..)| events).sum();
-            (events > 0).then(|| format!("{verb} {}", count(events, "event")))
-        });
-        parts
-            .into_iter()
-            .flatten()
-            .reduce(|one, other| format!("{one} and {other}"))
+        let groups = self.groups.values();
+        let counts = groups.map(|(events, _, first)| (first.to.is_some(), *events));
+        parked::describe_rerouting(&counts.collect::<Vec<_>>())
     }
 
     fn render(&self) -> Markup {

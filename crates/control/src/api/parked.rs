@@ -277,15 +277,20 @@ fn plan_of(request: &ParkedRequest, keys: &[ParkedKey]) -> Plan {
     Plan::of_facts(affected.map(fact))
 }
 
-fn hide_global_successors(scope: &TenantScope, page: &mut ParkedPage) {
+fn hide_other_reroutings(scope: &TenantScope, page: &mut ParkedPage) {
+    let Some(visible) = scope.visible_destinations() else {
+        return;
+    };
     let reroutings = page.items.iter_mut().flat_map(|key| &mut key.rerouting);
-    let events = reroutings.flat_map(|rerouting| &mut rerouting.events);
-    for names in events.flat_map(|events| &mut events.to) {
-        for name in &mut *names {
-            *name = scope.visible_name(name);
+    for events in reroutings.flat_map(|rerouting| &mut rerouting.events) {
+        let names = events.to.iter_mut().flatten().chain(&mut events.from);
+        for name in names.filter(|name| !visible.contains(name)) {
+            *name = scope.hidden_name();
         }
-        names.sort_unstable();
-        names.dedup();
+        if let Some(names) = &mut events.to {
+            names.sort_unstable();
+            names.dedup();
+        }
     }
 }
 
@@ -403,14 +408,16 @@ async fn change_parked_keys(
         ParkedAction::Skip => "skip",
         ParkedAction::Drop => "drop",
     };
-    if change.action == ParkedAction::Retry && (call.is_dry_run || call.plan.is_some()) {
+    if matches!(change.action, ParkedAction::Retry | ParkedAction::Skip)
+        && (call.is_dry_run || call.plan.is_some())
+    {
         tenant.refresh().await;
         request.tenants = Some(tenant.tenant_lookup());
     }
     let mut page = tenant
         .with_delivery_host(|host| scan(host, request.clone()))
         .await?;
-    hide_global_successors(&tenant.scope, &mut page);
+    hide_other_reroutings(&tenant.scope, &mut page);
     let plan = plan_of(&request, &page.items);
     plan.check(&call)?;
     if !call.is_dry_run && !page.items.is_empty() {

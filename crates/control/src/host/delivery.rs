@@ -286,7 +286,7 @@ pub struct ParkedRequest {
     pub reason: String,
     /// Selects only the keys whose [`ParkedKey::target`] is still one of these.
     pub confirmed: Option<BTreeSet<String>>,
-    /// If set, the dry run of a retry fills in [`ParkedKey::rerouting`].
+    /// If set, the dry run of a retry or a skip fills in [`ParkedKey::rerouting`].
     pub tenants: Option<TenantLookup>,
 }
 
@@ -336,7 +336,7 @@ pub struct ParkedKey {
     /// Beside `skipped_items`, the destinations at which the event had failed as a whole, and was removed as a whole.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub skipped_whole_at: Vec<String>,
-    /// In a retry that is a dry run or names a plan, the events that the current routes drop or move, if there are any.
+    /// In a retry or a skip that is a dry run or names a plan, the events that the current routes drop or move, if there are any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rerouting: Option<Rerouting>,
 }

@@ -89,22 +89,20 @@ impl TenantScope {
         for name in &self.settings.global_destinations {
             let backlog = backlogs.get(name).zip(self.tenant_name());
             if backlog.is_some_and(|(backlog, tenant)| backlog.events(Some(tenant)) > 0) {
-                groups
-                    .entry(self.visible_name(name))
-                    .or_default()
-                    .push(name.clone());
+                let visible_name = if self.is_restricted() {
+                    self.hidden_name()
+                } else {
+                    name.clone()
+                };
+                groups.entry(visible_name).or_default().push(name.clone());
             }
         }
         groups
     }
 
-    /// Returns the name under which the token sees a destination of the tenant's events.
-    pub fn visible_name(&self, destination: &str) -> String {
-        if self.is_restricted() && self.is_global(destination) {
-            format!("{}/(global)", self.tenant)
-        } else {
-            destination.to_owned()
-        }
+    /// Returns the name under which a tenant token sees all destinations that are not the tenant's.
+    pub fn hidden_name(&self) -> String {
+        format!("{}/(global)", self.tenant)
     }
 
     /// Returns the names of the backlogs that belong to tenants, the largest first.

@@ -81,9 +81,13 @@ impl Command {
         !self.dry_run && matches!(self.what, CommandKind::Skip | CommandKind::Drop)
     }
 
-    /// Returns whether the command is the dry run of a retry, which reports the events that the routes would drop or move.
+    /// Returns whether the command is the dry run of a retry or a skip, which reports the events that the routes would drop or move.
     pub fn previews_retry(&self) -> bool {
-        self.dry_run && matches!(self.what, CommandKind::Retry | CommandKind::Replay)
+        self.dry_run
+            && matches!(
+                self.what,
+                CommandKind::Retry | CommandKind::Replay | CommandKind::Skip
+            )
     }
 
     /// Runs the command on all pages and returns the combined report.
@@ -174,7 +178,13 @@ impl Command {
         // Reads that are no longer polled would keep their connections.
         drop(rows);
         if let Some(rules) = related.rules.as_ref().filter(|_| self.previews_retry()) {
-            Box::pin(rerouting::examine(parking, &mut report.keys, rules)).await?;
+            Box::pin(rerouting::examine(
+                parking,
+                &mut report.keys,
+                self.what == CommandKind::Skip,
+                rules,
+            ))
+            .await?;
         }
         let mut plans = Vec::new();
         if self.what == CommandKind::Skip && unit == SkipUnit::Item {

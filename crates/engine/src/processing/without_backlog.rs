@@ -1,6 +1,6 @@
 //! Delivery without a backlog: routes one event, and delivers it to each of its destinations in turn.
 //!
-//! This mode serves custom parking stores, stores whose backlog is off, and retries of events that have lost a route in it.
+//! This mode serves stores whose backlog is off, and retries of events that have lost a route in it.
 //! The submodules record which destinations are owed the event, as entries do in a backlog.
 
 pub(crate) mod owed_record;

@@ -156,10 +156,8 @@ pub trait WorkerLocator: Args + Sync {
     /// Returns the names of the configured destinations, or `None` if they cannot be read.
     fn destination_names(&self) -> Option<Vec<String>>;
 
-    /// Returns the routes with which the workers would retry events, if the configuration has them.
-    fn retry_rules(&self) -> Option<TenantRules> {
-        None
-    }
+    /// Returns the routes with which the workers would retry events, unless one handler takes all events.
+    fn retry_rules(&self) -> Option<TenantRules>;
 
     /// Is called after a command has changed these parked keys.
     fn record(&self, _command: &Command, _keys: &[Row], _err: &mut dyn std::io::Write) {}
@@ -195,6 +193,12 @@ impl ConfigFile {
 }
 
 impl WorkerLocator for ConfigFile {
+    /// The routes of the file are not read, so no event can be examined. Without a file, one route takes all events.
+    fn retry_rules(&self) -> Option<TenantRules> {
+        self.path().ok()??;
+        Some(Arc::new(|_| None))
+    }
+
     fn parking(&self) -> Result<(ParkingSettings, Option<Proxy>), CommandError> {
         let Some(path) = self.path()? else {
             return Ok((

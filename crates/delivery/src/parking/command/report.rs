@@ -114,7 +114,7 @@ pub struct Row {
     /// The destinations for which the key is parked alone.
     #[serde(default, rename = "destinations")]
     pub parked_at: Vec<String>,
-    /// In the dry run of a retry, the events that the current routes drop or move, if there are any.
+    /// In the dry run of a retry or a skip, the events that the current routes drop or move, if there are any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rerouting: Option<Rerouting>,
     /// The first event's `ce-subject`, which is the percent-encoded ordering key.

@@ -1,4 +1,4 @@
-//! Finds the events of parked keys that a retry would drop or move, because the routes have changed.
+//! Finds the events of parked keys that the current routes would drop or move during a retry, or after a skip.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -9,9 +9,10 @@ use tokio::task::spawn_blocking;
 
 use super::CONCURRENT_READS;
 use super::report::{Rerouting, Row};
+use crate::clock::wall_ms;
 use crate::event::Event;
 use crate::parking::backlog::cursor::EntryCursor;
-use crate::parking::backlog::record::{KeyRecord, PlacedEntry};
+use crate::parking::backlog::record::{BacklogState, KeyRecord, PlacedEntry};
 use crate::parking::backlog::store::BacklogHandle;
 use crate::parking::view::ParkedView;
 use crate::parking::{EVENTS_PAGE_SIZE, ParkedEvent, Parking, ParkingError};
@@ -44,7 +45,7 @@ pub trait RetryRules: Send + Sync {
     /// Returns `false` if the record alone shows that all of its entries keep their destination.
     fn may_reroute(&self, record: &KeyRecord) -> bool;
 
-    /// Decides on an event that is parked for one destination.
+    /// Decides on an event that is parked for one destination. `record` has the state that the command would give it.
     fn decide_entry<'a>(
         &'a self,
         record: &'a KeyRecord,
@@ -58,9 +59,11 @@ pub trait RetryRules: Send + Sync {
 /// Returns the rules for the named tenant, unless its routes cannot be read. It may block.
 pub type TenantRules = Arc<dyn Fn(&str) -> Option<Arc<dyn RetryRules>> + Send + Sync>;
 
+/// `skipped` is the position of the event that the command itself removes.
 async fn examine_key(
     view: &ParkedView<'_, impl Parking>,
     key: &str,
+    skipped: Option<&str>,
     rules: &dyn RetryRules,
 ) -> Result<Rerouting, ParkingError> {
     let parts = view.parts(key).await?;
@@ -76,7 +79,7 @@ async fn examine_key(
         let Some(last) = page.last() else { break };
         after = Some(last.event.sequence.clone());
         examined += page.len() as u64;
-        for parked in &page {
+        for parked in page.iter().filter(|it| skipped != Some(&it.event.sequence)) {
             let failed = parked.failed.as_ref().filter(|failed| failed.was_routed());
             let from = failed.map(|failed| &*failed.destination);
             rules
@@ -89,15 +92,22 @@ async fn examine_key(
     let Some(BacklogHandle(store)) = view.parking.backlog() else {
         return Ok(rerouting);
     };
-    for record in parts.records.iter().filter(|it| rules.may_reroute(it)) {
+    for record in parts.records.into_iter().filter(|it| rules.may_reroute(it)) {
+        let record = &KeyRecord {
+            state: BacklogState::Retry,
+            retried_at: skipped.is_none().then(wall_ms),
+            ..record
+        };
         let from = (!record.is_held()).then_some(&*record.id.destination);
         let mut entries = EntryCursor::new(record);
         for _ in 0..MAX_EXAMINED_EVENTS {
             let Some(entry) = entries.next(&*store).await? else {
                 break;
             };
-            let decision = rules.decide_entry(record, &entry).await;
-            decision.add_to(&mut rerouting, &entry.entry.event, from);
+            if skipped != Some(&entry.position) {
+                let decision = rules.decide_entry(record, &entry).await;
+                decision.add_to(&mut rerouting, &entry.entry.event, from);
+            }
         }
         rerouting.unexamined += record.events.saturating_sub(MAX_EXAMINED_EVENTS);
     }
@@ -108,6 +118,7 @@ async fn examine_key(
 pub(super) async fn examine(
     view: &ParkedView<'_, impl Parking>,
     rows: &mut [Row],
+    is_skip: bool,
     tenant_rules: &TenantRules,
 ) -> Result<(), ParkingError> {
     let mut rules = BTreeMap::new();
@@ -121,11 +132,12 @@ pub(super) async fn examine(
     }
     let rules = &rules;
     let reads = rows.iter_mut().map(|row| async move {
+        let skipped = is_skip.then_some(&*row.sequence);
         let rerouting = match &rules[row.tenant()] {
-            Some(rules) => examine_key(view, &row.key, &**rules).await?,
+            Some(rules) => examine_key(view, &row.key, skipped, &**rules).await?,
             None => Rerouting {
                 events: Vec::new(),
-                unexamined: row.events,
+                unexamined: row.events.saturating_sub(is_skip.into()),
             },
         };
         row.rerouting = Some(rerouting).filter(|found| *found != Rerouting::default());

@@ -1,14 +1,11 @@
 //! Applies the rules of a retry to parked events without changing them, for a dry run.
 
 use futures_util::future::BoxFuture;
-use hookgate_delivery::clock::wall_ms;
 use hookgate_delivery::destination::Deliver;
 use hookgate_delivery::event::Event;
 use hookgate_delivery::parking::ParkedEvent;
 use hookgate_delivery::parking::backlog::key::RemovalReason;
-use hookgate_delivery::parking::backlog::record::{
-    BacklogState, KeyRecord, PlacedEntry, RetryRate,
-};
+use hookgate_delivery::parking::backlog::record::{KeyRecord, PlacedEntry, RetryRate};
 use hookgate_delivery::parking::command::rerouting::{Decision, RetryRules};
 use hookgate_message::Received;
 
@@ -70,14 +67,9 @@ async fn decide_entry<D: Deliver>(
         event,
         received,
     };
-    let record = KeyRecord {
-        state: BacklogState::Retry,
-        retried_at: Some(wall_ms()),
-        ..record.clone()
-    };
-    let rules = RouteRules::new(routing, &record);
+    let rules = RouteRules::new(routing, record);
     if let Some(handover) = rules
-        .handover(&record, entry)
+        .handover(record, entry)
         .filter(|it| it.removal.is_some())
     {
         let is_already_copied =
@@ -94,7 +86,7 @@ async fn decide_entry<D: Deliver>(
     let Some(passed) = filters.apply(&[&record.id.destination]).await else {
         return Decision::Unknown;
     };
-    match rules.handover_if_excluded(&record, entry, received) {
+    match rules.handover_if_excluded(record, entry, received) {
         Some(handover) if passed.is_empty() => filters.reroute_to(&handover.successors).await,
         Some(_) | None => Decision::Kept,
     }

@@ -263,6 +263,13 @@ impl Rollout<'_> {
                 self.record_validation(index, result, is_dry_run, err)?;
             }
         }
+        // The change of an existing object may affect events.
+        for &index in unchecked
+            .iter()
+            .filter(|it| !changes[**it].before.is_null())
+        {
+            self.effects.insert(index, changes[index].path.clone());
+        }
         if is_dry_run && !unchecked.is_empty() {
             let count = count_with_noun(unchecked.len() as u64, "change");
             writeln!(
@@ -279,7 +286,8 @@ impl Rollout<'_> {
         Ok(json!({ "warnings": response.body["warnings"], "plan": response.plan }))
     }
 
-    /// Returns the results of one tenant's changes, up to the first failure. Only an admin token gets any.
+    /// Returns the results of one tenant's changes, up to the first failure. There are none for a tenant token, or
+    /// if the changes are too large for one request.
     fn validate_in_order(
         &self,
         tenant: &str,
@@ -296,7 +304,10 @@ impl Rollout<'_> {
             &format!("tenants/{tenant}/validate"),
             &request,
         ) {
-            Err(AdminClientError::Api(StatusCode::FORBIDDEN, _)) => return Ok(Vec::new()),
+            Err(AdminClientError::Api(
+                StatusCode::FORBIDDEN | StatusCode::PAYLOAD_TOO_LARGE,
+                _,
+            )) => return Ok(Vec::new()),
             other => other?,
         };
         let valid_changes = body["items"].as_array().into_iter().flatten().cloned();

@@ -173,6 +173,20 @@ async fn applying_a_file_shows_the_backlog_that_moves_to_a_new_destination() {
     );
     site.write("in.toml", file);
     let apply = format!("tenants apply in.toml {}", client.as_options());
+    // The API validates no series of changes for a tenant token, so the route's effect is unknown.
+    let settings = json!({ "name": "dev", "role": "tenant", "tenant": "acme" });
+    let token = client.expect("POST tokens", settings, 201).await;
+    site.write("tenant.key", token["secret"].as_str().unwrap());
+    site.write(
+        "public.toml",
+        "[tenants.acme]\ndestinations.new.url = 'https://app.invalid/'\nroutes.all.to = ['new']",
+    );
+    let as_tenant = apply
+        .replace("admin.key", "tenant.key")
+        .replace("in.toml", "public.toml");
+    site.expect(&format!("{as_tenant} --plan none"), 1, REJECTED)
+        .await;
+
     site.expect(&format!("{apply} --dry-run"), 0, "will move to `new`")
         .await;
     site.expect(&format!("{apply} --plan none"), 1, REJECTED)

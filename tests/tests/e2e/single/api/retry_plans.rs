@@ -146,6 +146,9 @@ async fn events_without_a_route_count_only_if_the_new_routes_drop_them() {
         .await;
     let expected = json!([{ "type": "hmac.f", "count": 1, "first": "f1" }]);
     assert_eq!(rerouting(client).await, expected);
+    let output = site.run("parked skip --all --dry-run", 0).await;
+    assert_contains(&output, "would drop 1 event of acme.orders.a: type hmac.f");
+    assert_contains(&output, "1 event would be removed, and 1 dropped");
     retry(client, "", 200).await;
     application.assert_receives(&["acme k1", "acme k2"]).await;
 }
