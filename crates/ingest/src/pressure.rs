@@ -21,7 +21,7 @@ use hookgate_backend::delivery::Name;
 use hookgate_backend::queue::{QueueDepth, QueueError, TenantId};
 use hookgate_process::clock::SharedClock;
 use hookgate_rates::SharedRates;
-use hookgate_telemetry::SharedTelemetry;
+use hookgate_telemetry::{SharedTelemetry, target};
 
 use crate::queues::QueueDirectory;
 use crate::storage::StorageLedger;
@@ -295,6 +295,7 @@ impl Pressure {
                     .observe(total, by_tenant, &self.limits, self.now())
                 {
                     tracing::info!(
+                        target: target::MONITOR,
                         depth = total,
                         level = level.name(),
                         "the queue's pressure changed"
@@ -303,7 +304,7 @@ impl Pressure {
                 self.telemetry.set_queue_depth(depth);
             }
             Some(Err(error)) => {
-                tracing::warn!(%error, "the queue's depth could not be read");
+                tracing::warn!(target: target::MONITOR, %error, "the queue's depth could not be read");
             }
             None => self.depth.record_missing_reading(self.now()),
         }
@@ -319,6 +320,7 @@ impl Pressure {
                 Ok(depth) => {
                     if let Some(level) = gate.observe(depth, None, &self.limits, self.now()) {
                         tracing::info!(
+                            target: target::MONITOR,
                             queue,
                             depth,
                             level = level.name(),
@@ -328,7 +330,7 @@ impl Pressure {
                     self.telemetry.set_separate_queue_depth(queue, depth);
                 }
                 Err(error) => {
-                    tracing::warn!(queue, %error, "the queue's depth could not be read");
+                    tracing::warn!(target: target::MONITOR, queue, %error, "the queue's depth could not be read");
                 }
             }
         }

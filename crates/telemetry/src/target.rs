@@ -4,7 +4,7 @@
 pub const PIPELINE: &str = "hookgate::pipeline";
 /// The target for startup and shutdown.
 pub const SERVE: &str = "hookgate::cli::serve";
-/// The target for the health and clock skew of the backends.
+/// The target for the health and clock skew of the backends, and the depth of the queue.
 pub const MONITOR: &str = "hookgate::cli::monitor";
 /// The target for reloads of the configuration, plugins and secrets.
 pub const RELOAD: &str = "hookgate::cli::reload";

@@ -106,3 +106,46 @@ impl CurrentFailures {
         })
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use hookgate_history::{Location, Record, Step, StepKind};
+
+    use super::*;
+
+    const NOW: u64 = 1_800_000_000_000;
+
+    fn failure(tenant: &str, at: u64) -> Record {
+        Record::Step {
+            event: uuid::Builder::from_unix_timestamp_millis(at, &[0; 10]).into_uuid(),
+            tenant: tenant.into(),
+            at,
+            serial: 0,
+            step: Step {
+                is_owned: true,
+                ..Step::new(StepKind::Failed, &format!("{tenant}/app"), "")
+            },
+        }
+    }
+
+    #[test]
+    fn a_destination_with_a_backlog_is_found_behind_the_limit_of_later_failures() {
+        let directory = tempfile::tempdir().unwrap();
+        let mut store =
+            HistoryStore::create(&Location::Directory(directory.path().into())).unwrap();
+        let later = (0..MAX_FAILURES).map(|number| failure(&format!("t{number}"), NOW));
+        store
+            .count(later.chain([failure("acme", NOW - 1)]))
+            .unwrap();
+        let backlog = BacklogStatus {
+            paused_since: None,
+            events_by_tenant: [("acme".into(), 1)].into(),
+        };
+        let backlogs = [("acme/app".into(), backlog)].into();
+
+        let found = CurrentFailures::read(&mut store, None, Some(&backlogs), NOW).unwrap();
+        let names: Vec<_> = found.destinations.iter().map(|it| &it.name).collect();
+        assert_eq!(names, ["acme/app"]);
+        assert!(found.has_more_destinations && !found.has_more_sources);
+    }
+}
