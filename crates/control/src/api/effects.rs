@@ -287,6 +287,13 @@ impl Planner<'_> {
 
     async fn parked_backlog(&self, name: &str, plan: &mut Plan) {
         let name = format!("{}/{name}", self.tenant);
+        let parked = self.counter.parked_at(None, Some(&name)).await;
+        if !parked.is_zero() {
+            plan.note(format!(
+                "{} for `{name}` will stay, and a retry may then move or drop them",
+                parked.of("parked event")
+            ));
+        }
         let count = self
             .counter
             .waiting()

@@ -142,6 +142,7 @@ impl<'a> Schema<'a> {
                 .filter(|item| !item.is_empty())
                 .collect()),
             "NumberOrText" => Ok(number().unwrap_or_else(|_| text.into())),
+            _ if self.has_type("array") && text.trim() == "[]" => Ok(Value::Array(Vec::new())),
             _ if self.has_type("array") => {
                 let items = text
                     .split(',')
@@ -278,10 +279,12 @@ mod tests {
                 "headers": { "x.y": "1" }, "request": "original", "secrets": ["hush"], "oauth2": { "client_secret": "hush" },
             })
         );
-        assert_eq!(
-            apply("RouteSettings", json!({}), &["to=,"]).unwrap(),
-            json!({ "to": [] })
-        );
+        for pair in ["to=,", "to=[]"] {
+            assert_eq!(
+                apply("RouteSettings", json!({}), &[pair]).unwrap(),
+                json!({ "to": [] })
+            );
+        }
     }
 
     #[test]

@@ -121,13 +121,12 @@ fn new_settings(inherit: bool, display_name: Option<&str>) -> Value {
 }
 
 fn print_state(tenant: &Value, plan: &PlanArgs, out: &mut dyn Write) -> std::io::Result<()> {
-    writeln!(
-        out,
-        "{}  {}{}",
-        print::display_value(&tenant["name"]),
-        if plan.dry_run { "would be " } else { "" },
-        print::display_value(&tenant["state"])
-    )
+    let name = print::display_value(&tenant["name"]);
+    match &*print::display_value(&tenant["state"]) {
+        "deleting" if plan.dry_run => writeln!(out, "{name}  would be deleted"),
+        state if plan.dry_run => writeln!(out, "{name}  would be {state}"),
+        state => writeln!(out, "{name}  {state}"),
+    }
 }
 
 /// Reads the settings at a path below the tenant, or changes them. `describe_defaults` returns the last line.
@@ -147,7 +146,11 @@ fn show_or_set(
     };
     client.print_change(response, &settings.plan, output, |body, out| {
         print::print_fields("", &body["settings"], out)?;
-        writeln!(out, "{}", describe_defaults(body))
+        writeln!(out, "{}", describe_defaults(body))?;
+        if settings.plan.dry_run {
+            writeln!(out, "dry run: nothing was changed")?;
+        }
+        Ok(())
     })
 }
 

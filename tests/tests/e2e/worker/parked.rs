@@ -54,7 +54,11 @@ async fn list_and_show_report_the_same_whether_the_worker_runs_or_not() {
             0,
             "3 keys; dry run: 6 events would be removed",
         ),
-        ("replay --since 1h --dry-run", 0, "6 events would be sent"),
+        (
+            "replay --since 1h --dry-run",
+            0,
+            "6 events would be retried",
+        ),
         ("parked audit", 0, "0 records"),
     ];
     expect(&site, &steps).await;

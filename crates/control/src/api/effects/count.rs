@@ -67,9 +67,15 @@ impl Counter<'_> {
 
     /// Counts the parked events of one source, or of all.
     pub async fn parked(&self, source: Option<&str>) -> Count {
+        self.parked_at(source, None).await
+    }
+
+    /// Like [`Self::parked`], at one destination or at all.
+    pub async fn parked_at(&self, source: Option<&str>, destination: Option<&str>) -> Count {
         let mut request = ParkedRequest {
             tenant: self.tenant.to_owned(),
             source: source.map(str::to_owned),
+            destinations: destination.map(|name| vec![name.to_owned()]),
             limit: usize::MAX,
             ..ParkedRequest::default()
         };

@@ -24,9 +24,9 @@ const MAX_EXAMINED_EVENTS: u64 = 1000;
 pub enum Decision {
     /// The event keeps its destination, or stays parked.
     Kept,
-    /// These destinations get the event instead. Without any, it is dropped.
+    /// These destinations get the event, or a copy of it. Without any, it is dropped.
     Rerouted(Vec<String>),
-    /// A filter decides, and needs the event's body from the payload store.
+    /// The routes are invalid, or a filter needs the event's body from the payload store.
     Unknown,
 }
 

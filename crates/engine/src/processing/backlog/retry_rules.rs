@@ -46,6 +46,10 @@ impl<D: Deliver> Filters<'_, D> {
     }
 
     async fn reroute_to(&self, names: &[&str]) -> Decision {
+        // No worker loads a file whose routes name a missing destination.
+        if !names.iter().all(|name| self.routing.has_destination(name)) {
+            return Decision::Unknown;
+        }
         self.apply(names)
             .await
             .map_or(Decision::Unknown, Decision::Rerouted)
@@ -68,17 +72,15 @@ async fn decide_entry<D: Deliver>(
         received,
     };
     let rules = RouteRules::new(routing, record);
-    if let Some(handover) = rules
-        .handover(record, entry)
-        .filter(|it| it.removal.is_some())
-    {
+    if let Some(handover) = rules.handover(record, entry) {
         let is_already_copied =
             handover.removal == Some(RemovalReason::HandedOver) && handover.successors.is_empty();
-        return if is_already_copied {
-            Decision::Kept
-        } else {
-            filters.reroute_to(&handover.successors).await
-        };
+        match filters.reroute_to(&handover.successors).await {
+            _ if is_already_copied => return Decision::Kept,
+            // The entry also stays, and no destination gets a copy.
+            Decision::Rerouted(to) if to.is_empty() && handover.removal.is_none() => {}
+            decision => return decision,
+        }
     }
     if entry.entry.route.has_passed {
         return Decision::Kept;

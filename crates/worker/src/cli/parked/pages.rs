@@ -11,7 +11,7 @@ use hookgate_delivery::parking::command::{
 use tokio::time::{Instant, Interval, MissedTickBehavior, interval_at};
 
 use super::ChangeArgs;
-use super::print::count;
+use super::print::{count, print_rerouted_totals};
 use super::store::{ParkingAccess, outside_runtime};
 use crate::cli::plan::{PLAN_CHANGED, plan_id};
 use crate::cli::source::WorkerLocator;
@@ -121,6 +121,7 @@ impl<'a> Pages<'a> {
         }
         let confirmed = effects.into_iter().collect();
         let changed = self.run(command, Some(&confirmed), err).await?;
+        print_rerouted_totals(&found.report.keys, err);
         if let missed @ 1.. = found
             .report
             .keys

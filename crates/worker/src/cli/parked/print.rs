@@ -119,6 +119,24 @@ fn print_rerouting(key: &str, rerouting: &Rerouting, out: &mut dyn Write) -> io:
     Ok(())
 }
 
+/// Says how many events of these keys the routes drop and move, if any.
+pub(super) fn print_rerouted_totals(keys: &[Row], err: &mut dyn Write) {
+    let reroutings = keys.iter().flat_map(|row| &row.rerouting);
+    let dropped = reroutings.clone().map(Rerouting::dropped).sum();
+    let all: u64 = reroutings
+        .flat_map(|it| &it.events)
+        .map(|it| it.count)
+        .sum();
+    if all > 0 {
+        let _ = writeln!(
+            err,
+            "the routes drop {}, and move {}",
+            count(dropped, "event"),
+            all - dropped
+        );
+    }
+}
+
 /// Returns the number of keys in which `skip` removes only items.
 fn keys_losing_no_event(skipped: &[SkippedPart]) -> u64 {
     let mut keys: HashSet<_> = skipped.iter().map(|part| part.key.as_str()).collect();
@@ -161,7 +179,7 @@ pub(super) fn report(
             CommandKind::Skip => (keys - keys_losing_no_event(skipped), "be removed"),
             CommandKind::Drop => (report.events(), "be removed"),
             CommandKind::Retry | CommandKind::Replay => {
-                (report.events().saturating_sub(dropped), "be sent")
+                (report.events().saturating_sub(dropped), "be retried")
             }
             CommandKind::Stop | CommandKind::List | CommandKind::Show => {
                 (report.events(), "stay parked")

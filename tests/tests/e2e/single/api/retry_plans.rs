@@ -80,7 +80,7 @@ async fn assert_dry_run_is_what_happens(site: &SingleSite, gateway: &Gateway) {
         for line in [
             "would drop 2 events of acme.orders.a at acme/app: type hmac.d, starting with d1",
             "would move 1 event of acme.orders.a from acme/app to acme/new",
-            "2 events would be sent, and 2 dropped",
+            "2 events would be retried, and 2 dropped",
         ] {
             assert_contains(&output, line);
         }
@@ -90,12 +90,13 @@ async fn assert_dry_run_is_what_happens(site: &SingleSite, gateway: &Gateway) {
 
     old.mock.recover();
     let plan = site.json("parked retry --all --dry-run").await["plan"].take();
-    site.run(
+    site.expect(
         &format!(
             "parked retry --all --wait --plan {}",
             plan.as_str().unwrap()
         ),
         0,
+        "the routes drop 2 events, and move 1",
     )
     .await;
     new.assert_receives(&["acme m1"]).await;
@@ -216,4 +217,37 @@ async fn a_tenant_token_does_not_learn_the_name_of_a_global_successor() {
         page["items"][0]["rerouting"]["events"][0]["to"],
         json!(["acme/(global)"])
     );
+}
+
+#[tokio::test]
+async fn a_skip_while_hookgate_is_stopped_names_the_events_that_the_next_worker_copies() {
+    let [old, new] = [Application::start().await, Application::start().await];
+    old.mock.reject_if(|_| Some("rejected"));
+    let site = site_with("");
+    let gateway = site.serve().await;
+    let client = Client::for_gateway(&gateway);
+    onboard(client, &old).await;
+    client
+        .create("acme/destinations/new", destination(&new))
+        .await;
+    for id in ["m1", "m2"] {
+        send_typed(&gateway, id).await;
+    }
+    client.until_parked("acme", 2).await;
+    client
+        .expect("PUT tenants/acme/routes/all", json!({ "to": ["new"] }), 200)
+        .await;
+    let delete = format!(
+        "destinations delete acme/app --dry-run {}",
+        client.as_options()
+    );
+    site.expect(&delete, 0, "2 parked events for `acme/app` will stay")
+        .await;
+    gateway.stop().await;
+
+    let moved = "would move 1 event of acme.orders.a from acme/app to acme/new";
+    site.expect("parked skip --all --dry-run", 0, moved).await;
+    site.run("parked skip --all", 0).await;
+    let _gateway = site.serve().await;
+    new.assert_receives(&["acme m2"]).await;
 }
