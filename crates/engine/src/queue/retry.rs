@@ -57,6 +57,7 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
         let mut tasks = JoinSet::new();
         let shared_schedule = Arc::new(RateSchedule::default());
         let start = async {
+            let mut found_keys = Vec::new();
             loop {
                 tokio::select! {
                     biased;
@@ -67,7 +68,13 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
                         }
                     }
                     Some(id) = self.next_own_retry() => queues.push(id),
-                    Some(id) = receiver.recv() => queues.push(id),
+                    1.. = receiver.recv_many(&mut found_keys, KEYS_PAGE_SIZE) => {
+                        // The operator may have corrected the routes just before the retry, and the old ones could drop events.
+                        self.work.routing.has_current_tenants().await;
+                        for id in found_keys.drain(..) {
+                            queues.push(id);
+                        }
+                    }
                 }
                 while let Some(id) = queues.pop(concurrency) {
                     let engine = Arc::clone(self);

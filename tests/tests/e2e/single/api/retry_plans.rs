@@ -33,8 +33,33 @@ async fn rerouting(client: Client) -> Value {
     retry(client, "dry_run=true", 200).await["items"][0]["rerouting"]["events"].take()
 }
 
+/// Starts a gateway and a separate worker on PostgreSQL.
+async fn start_fleet(url: &str) -> (SingleSite, Gateway, Worker) {
+    let site = site_with(&(fleet_config(url) + "[worker]\nadmin_listen = '127.0.0.1:0'\n"));
+    site.run("migrate", 0).await;
+    let gateway = Gateway::launch(site.command("serve --role gateway"), site.path()).await;
+    let worker = Worker::spawn(site.command("serve --role worker"), site.path());
+    let worker = worker.await.unwrap();
+    (site, gateway, worker)
+}
+
+/// Waits until a separate worker has all changes so far.
+async fn until_current(client: Client, worker: &Worker) {
+    client
+        .create(
+            "acme/destinations/marker",
+            json!({ "url": "https://app.invalid/" }),
+        )
+        .await;
+    worker.until_page("/destinations", "acme/marker").await;
+}
+
 /// Parks events of three types, and then lets the routes keep one type, drop another and move the third.
-async fn assert_dry_run_is_what_happens(site: &SingleSite, gateway: &Gateway) {
+async fn assert_dry_run_is_what_happens(
+    site: &SingleSite,
+    gateway: &Gateway,
+    worker: Option<&Worker>,
+) {
     let [old, new] = [Application::start().await, Application::start().await];
     old.mock.reject_if(|_| Some("rejected"));
     let client = Client::for_gateway(gateway);
@@ -89,6 +114,9 @@ async fn assert_dry_run_is_what_happens(site: &SingleSite, gateway: &Gateway) {
     }
 
     old.mock.recover();
+    if let Some(worker) = worker {
+        until_current(client, worker).await;
+    }
     let plan = site.json("parked retry --all --dry-run").await["plan"].take();
     site.expect(
         &format!(
@@ -107,20 +135,35 @@ async fn assert_dry_run_is_what_happens(site: &SingleSite, gateway: &Gateway) {
 #[tokio::test]
 async fn a_retry_drops_and_moves_the_events_that_its_dry_run_has_named() {
     let site = site_with("");
-    assert_dry_run_is_what_happens(&site, &site.serve().await).await;
+    assert_dry_run_is_what_happens(&site, &site.serve().await, None).await;
 }
 
 #[tokio::test]
 async fn a_process_without_a_worker_names_the_same_events() {
     let database = Postgres::shared().database().await.unwrap();
-    let site =
-        site_with(&(fleet_config(&database.url) + "[worker]\nadmin_listen = '127.0.0.1:0'\n"));
-    site.run("migrate", 0).await;
-    let gateway = Gateway::launch(site.command("serve --role gateway"), site.path()).await;
-    let _worker = Worker::spawn(site.command("serve --role worker"), site.path())
-        .await
-        .unwrap();
-    assert_dry_run_is_what_happens(&site, &gateway).await;
+    let (site, gateway, worker) = start_fleet(&database.url).await;
+    assert_dry_run_is_what_happens(&site, &gateway, Some(&worker)).await;
+}
+
+#[tokio::test]
+async fn a_process_without_the_latest_routes_drops_nothing_in_a_retry() {
+    let application = Application::start().await;
+    application.mock.reject_if(|_| Some("rejected"));
+    let database = Postgres::shared().database().await.unwrap();
+    let (_site, gateway, worker) = start_fleet(&database.url).await;
+    let client = Client::for_gateway(&gateway);
+    onboard(client, &application).await;
+    send_typed(&gateway, "k1").await;
+    client.until_parked("acme", 1).await;
+    application.mock.recover();
+    let route = "PUT tenants/acme/routes/all";
+    client.expect(route, json!({ "to": [] }), 200).await;
+    until_current(client, &worker).await;
+
+    client.expect(route, json!({ "to": ["app"] }), 200).await;
+    retry(client, "plan=none", 200).await;
+    client.until_parked("acme", 0).await;
+    assert_eq!(application.mock.calls(), 1);
 }
 
 #[tokio::test]
