@@ -50,7 +50,7 @@ for name in hookgate hookgate-worker; do
     done
     completion=$prefix/share/bash-completion/completions/$name
     expected=replay
-    [ "$name" = hookgate-worker ] || expected="repair replay replays"
+    [ "$name" = hookgate-worker ] || expected="repair replays"
     [ "$(bash -c '. "$1"; read -ra how < <(complete -p "$2"); COMP_WORDS=("$2" rep) COMP_CWORD=1
         "${how[-2]}" "$2" rep "$2"; printf "%s\n" "${COMPREPLY[@]}"' - "$completion" "$name" | sort | xargs)" = "$expected" ] ||
         wrong "bash does not complete \"$name rep\""
