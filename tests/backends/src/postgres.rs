@@ -275,4 +275,26 @@ impl Sql {
         });
         rows.collect::<Vec<_>>().join("\n")
     }
+
+    /// Ends the sessions of a role, and rejects its new ones until it gets `LOGIN` again.
+    ///
+    /// # Panics
+    ///
+    /// Panics if a statement fails.
+    pub async fn lock_out(&self, role: &str) {
+        // A session that is still starting may have passed the check of its role. It has locks, but no user in `pg_stat_activity`.
+        const STARTING: &str = "SELECT pid FROM pg_locks \
+            EXCEPT SELECT pid FROM pg_stat_activity WHERE usename IS NOT NULL OR backend_type <> 'client backend'";
+        self.query(&format!("ALTER ROLE {role} NOLOGIN")).await;
+        self.query(&format!(
+            "DO $$ DECLARE earlier int[] := ARRAY({STARTING}); BEGIN
+                WHILE earlier && ARRAY({STARTING}) LOOP PERFORM pg_sleep(0.01), pg_stat_clear_snapshot(); END LOOP;
+            END $$"
+        ))
+        .await;
+        self.query(&format!(
+            "SELECT pg_terminate_backend(pid, 10000) FROM pg_stat_activity WHERE usename = '{role}'"
+        ))
+        .await;
+    }
 }

@@ -120,12 +120,7 @@ async fn a_worker_that_is_cut_off_delays_the_events_of_a_changed_tenant_and_deli
         .await
         .unwrap();
 
-    database.query(&format!("ALTER ROLE {role} NOLOGIN")).await;
-    database
-        .query(&format!(
-            "SELECT pg_terminate_backend(pid, 10000) FROM pg_stat_activity WHERE usename = '{role}'"
-        ))
-        .await;
+    database.lock_out(role).await;
     client
         .create("acme/destinations/new", destination(&new_application))
         .await;

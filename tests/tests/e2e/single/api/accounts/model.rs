@@ -135,13 +135,7 @@ impl Fleet {
     async fn set_cut_off(&mut self, is_cut_off: bool) {
         let role = &self.database.name;
         if is_cut_off {
-            self.database
-                .query(&format!("ALTER ROLE {role} NOLOGIN"))
-                .await;
-            let disconnect = format!(
-                "SELECT pg_terminate_backend(pid, 10000) FROM pg_stat_activity WHERE usename = '{role}'"
-            );
-            self.database.query(&disconnect).await;
+            self.database.lock_out(role).await;
         } else {
             self.database
                 .query(&format!("ALTER ROLE {role} LOGIN"))
