@@ -1,15 +1,13 @@
 # syntax=docker/dockerfile:1
 #
-# Builds two images. The default image has `hookgate`, which receives webhooks and delivers them. It reads
-# HOOKGATE_CONFIG and can keep its data in a volume at /var/lib/hookgate. The target `worker` has `hookgate-worker`,
-# which reads WORKER_CONFIG and stores parked events in a volume at /parking. Neither image has a shell or a package
-# manager, and only volumes are writable. Both run as an unprivileged user with a read-only root filesystem.
+# Builds the image of `hookgate`, which receives webhooks and delivers them. It reads HOOKGATE_CONFIG and can keep its
+# data in a volume at /var/lib/hookgate. The image has no shell or package manager, and only volumes are writable. It
+# runs as an unprivileged user with a read-only root filesystem.
 #
 #   docker build --tag hookgate:dev .
-#   docker build --tag hookgate-worker:dev --target worker .
 #   docker buildx build --platform linux/amd64,linux/arm64 --tag … --push .    # needs a builder for both platforms
 #
-# infra/image/root.sh assembles the contents of the final stages from the same files as the packages. `make infra-image`
+# infra/image/root.sh assembles the contents of the final stage from the same files as the packages. `make infra-image`
 # tests that script without Docker.
 
 ARG RUST_VERSION=1.95.0
@@ -30,23 +28,8 @@ RUN --mount=type=cache,target=/usr/local/cargo/registry,id=hookgate-registry-${T
     --mount=type=cache,target=/src/target,id=hookgate-target-${TARGETARCH} \
     scripts/optimize.sh \
     && infra/package/tree.sh target/dist /tree \
-    && infra/image/root.sh /tree hookgate /image ${RDS_BUNDLE_URL:+/rds.pem} \
-    && infra/image/root.sh /tree hookgate-worker /worker ${RDS_BUNDLE_URL:+/rds.pem} \
-    && mkdir /parking /config-cache /var/lib/hookgate /run/hookgate
-
-FROM scratch AS worker
-COPY --from=build /worker /
-# A new volume mounted at /parking inherits the owner of this directory.
-COPY --from=build --chown=65532:65532 --chmod=0700 /parking /parking
-# Holds the admin listener's token if there is no local store.
-COPY --from=build --chown=65532:65532 --chmod=0700 /run/hookgate /run/hookgate
-USER 65532:65532
-EXPOSE 8090
-STOPSIGNAL SIGTERM
-HEALTHCHECK --interval=10s --timeout=5s --start-period=60s --retries=3 \
-    CMD ["/hookgate-worker", "health", "--config", "env:WORKER_CONFIG"]
-ENTRYPOINT ["/hookgate-worker"]
-CMD ["run", "--config", "env:WORKER_CONFIG"]
+    && infra/image/root.sh /tree /image ${RDS_BUNDLE_URL:+/rds.pem} \
+    && mkdir /config-cache /var/lib/hookgate /run/hookgate
 
 FROM scratch
 COPY --from=build /image /

@@ -31,8 +31,8 @@ setup: ## Install what the build needs in addition to cargo (safe to repeat)
 backends: ## Install the servers that tests use: Redis, PostgreSQL, PgBouncer, DuckDB, an AWS emulator, SeaweedFS and Chromium
 	@scripts/setup-backends.sh
 
-build: setup ## Build the gateway with its providers, the worker and the demo (development profile, shared with the tests)
-	@$(CACHED) scripts/timed.sh "gateway and worker" "6 to 14 minutes" cargo build $(CARGO_FLAGS) $(PROGRAMS) --bin hookgate-worker
+build: setup ## Build Hookgate with its providers, and the demo (development profile, shared with the tests)
+	@$(CACHED) scripts/timed.sh "Hookgate" "6 to 14 minutes" cargo build $(CARGO_FLAGS) $(PROGRAMS)
 
 plugins: build ## Write the shipped plugins and presets as files into target/plugins
 	@rm -f $(TARGET)/plugins/*.wasm $(TARGET)/plugins/*.json
@@ -101,7 +101,7 @@ test-warehouses: build ## Run the printed Snowflake statements in an emulator, a
 	@. scripts/install.sh && pip_install tests/warehouses/requirements.txt $(TARGET)/warehouses "fakesnow and sqlglot" --no-compile
 	$(TARGET)/warehouses/bin/python -B -m unittest discover --start-directory tests/warehouses
 
-install-check: setup ## Install gateway and worker with `cargo install --git`, and send an event through both
+install-check: setup ## Install Hookgate with `cargo install --git`, and send an event through one process and through two
 	@$(CACHED) scripts/check-install.sh
 
 package: setup ## Build a .tar.gz and a .deb for this machine, with their checksums, into target/package (fully optimized)
@@ -110,7 +110,7 @@ package: setup ## Build a .tar.gz and a .deb for this machine, with their checks
 	@rm -rf $(TARGET)/package
 	@infra/package/build.sh $(TARGET)/dist $(TARGET)/package
 
-package-check: build ## Try the training of the optimized build; package the development build, check its contents, and send a delivery to the unpacked gateway
+package-check: build ## Try the training of the optimized build; package the development build, check its contents and upgrades, and send a delivery to the unpacked gateway
 	@scripts/training.py $(TARGET)/debug --events 320
 	@infra/package/test.sh
 
@@ -128,7 +128,7 @@ ifeq ($(BENCH_PROFILE),dist)
 	@scripts/optimize.sh
 	cargo build $(CARGO_FLAGS) --profile dist -p hookgate-bench --bins
 else
-	cargo build $(CARGO_FLAGS) --profile $(BENCH_PROFILE) -p hookgate -p hookgate-consumer -p hookgate-bench --bins
+	cargo build $(CARGO_FLAGS) --profile $(BENCH_PROFILE) -p hookgate -p hookgate-bench --bins
 endif
 	@tests/bench/end-to-end.sh
 	@tests/bench/end-to-end.sh postgres
@@ -148,8 +148,8 @@ endif
 	@tests/bench/neighbour.sh
 	@tests/bench/refusals.sh
 	@$(OPTIMIZED)/ladder queue $(OPTIMIZED)/hookgate 1000000
-	@$(OPTIMIZED)/ladder worker $(OPTIMIZED)/hookgate $(OPTIMIZED)/hookgate-worker
-	@$(OPTIMIZED)/ladder single $(OPTIMIZED)/hookgate $(OPTIMIZED)/hookgate-worker
+	@$(OPTIMIZED)/ladder worker $(OPTIMIZED)/hookgate
+	@$(OPTIMIZED)/ladder single $(OPTIMIZED)/hookgate
 	@$(OPTIMIZED)/ladder isolation $(OPTIMIZED)/hookgate
 	@$(OPTIMIZED)/ladder accounts $(OPTIMIZED)/hookgate 3
 	@$(OPTIMIZED)/ladder drain $(OPTIMIZED)/hookgate 1000000
@@ -162,11 +162,11 @@ endif
 	@$(OPTIMIZED)/ladder control $(OPTIMIZED)/hookgate 10000
 	@$(OPTIMIZED)/ladder console $(OPTIMIZED)/hookgate sqlite 1000000 10000
 	@$(OPTIMIZED)/ladder console $(OPTIMIZED)/hookgate postgres 1000000 10000
-	@$(OPTIMIZED)/ladder backlog $(OPTIMIZED)/hookgate $(OPTIMIZED)/hookgate-worker 100000
-	@$(OPTIMIZED)/ladder poison $(OPTIMIZED)/hookgate $(OPTIMIZED)/hookgate-worker $(TARGET)/bench/poison.svg
-	@$(OPTIMIZED)/ladder parked $(OPTIMIZED)/hookgate $(OPTIMIZED)/hookgate-worker
-	@$(OPTIMIZED)/ladder postgres $(OPTIMIZED)/hookgate $(OPTIMIZED)/hookgate-worker
-	@$(OPTIMIZED)/ladder hot-row $(OPTIMIZED)/hookgate $(OPTIMIZED)/hookgate-worker
+	@$(OPTIMIZED)/ladder backlog $(OPTIMIZED)/hookgate 100000
+	@$(OPTIMIZED)/ladder poison $(OPTIMIZED)/hookgate $(TARGET)/bench/poison.svg
+	@$(OPTIMIZED)/ladder parked $(OPTIMIZED)/hookgate
+	@$(OPTIMIZED)/ladder postgres $(OPTIMIZED)/hookgate
+	@$(OPTIMIZED)/ladder hot-row $(OPTIMIZED)/hookgate
 	cargo bench $(CARGO_FLAGS) --profile $(BENCH_PROFILE) -p hookgate-freshness --bench cost
 	@unshare --map-root-user --mount $(OPTIMIZED)/ladder noisy-tenant $(OPTIMIZED)/hookgate 120
 

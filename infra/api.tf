@@ -1,8 +1,8 @@
 # The optional management API. Its control store is in the history's database.
 #
-# Only `hookgate serve` knows the API's tenants, so with the API, the workers run the gateways' image and read the
-# gateways' configuration. That configuration includes the worker's sections, so modules/configuration and modules/worker
-# use each other's outputs. The references are to `module.worker[0]`, because `[*]` would wait for the whole module.
+# With the API, the workers run the gateways' image and read the gateways' configuration. That configuration includes the
+# worker's sections, so modules/configuration and modules/worker use each other's outputs. The references are to
+# `module.worker[0]`, because `[*]` would wait for the whole module.
 
 locals {
   has_api        = module.inputs.api != null

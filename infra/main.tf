@@ -296,7 +296,7 @@ module "worker" {
   cluster_name         = module.service.cluster_name
   image                = coalesce(module.inputs.worker.image, var.image)
   collector_image      = var.collector_image
-  repository_arns      = distinct(concat(module.inputs.worker.repository_arns, local.repository_arns.worker, local.repository_arns.collector, local.has_api ? concat(var.repository_arns, local.repository_arns.gateway) : []))
+  repository_arns      = distinct(concat(module.inputs.worker.repository_arns, local.repository_arns.worker, local.repository_arns.collector, local.has_api || module.inputs.worker.image == null ? concat(var.repository_arns, local.repository_arns.gateway) : []))
   architecture         = var.architecture
   cpu                  = module.inputs.worker.cpu
   memory               = module.inputs.worker.memory

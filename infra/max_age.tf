@@ -1,12 +1,12 @@
 # Warns if the queue would not let the worker retry a failing event for `retry.max_age`.
 #
 # This matters only while the backlog is off, because a failing event then waits in the queue. The plan cannot know
-# whether `hookgate-worker migrate` has turned the backlog on, so a conflict does not fail the plan.
+# whether `hookgate migrate` has turned the backlog on, so a conflict does not fail the plan.
 
 locals {
   max_age_seconds = sum(concat([0], module.worker[*].max_age_seconds))
 
-  # A waiting message is received again every 12 hours. Like `hookgate-worker check`, this allows for 10 restarts.
+  # A waiting message is received again every 12 hours. Like `hookgate check`, this allows for 10 restarts.
   needed_receives = module.inputs.worker == null ? 0 : ceil(local.max_age_seconds / (12 * 3600)) + 10
 
   retention_covers_max_age = var.retention_seconds > local.max_age_seconds

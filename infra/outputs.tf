@@ -89,7 +89,7 @@ output "alarm_names" {
 }
 
 output "worker_configuration" {
-  description = "The deployed worker configuration. Save it to a file to validate it with `hookgate-worker check --config FILE`. With `api`, it equals `configuration`."
+  description = "The deployed worker configuration. Save it to a file to validate it with `hookgate check --role worker --config FILE`. With `api`, it equals `configuration`."
   value       = one(module.worker[*].toml)
 }
 
@@ -103,7 +103,7 @@ output "operator_configuration" {
 }
 
 output "worker_parked_configuration" {
-  description = "The worker configuration without secrets, which is sufficient for `hookgate-worker parked`, `replay`, and `destinations pause` and `resume`."
+  description = "The worker configuration without secrets, which is sufficient for `hookgate parked`, and `destinations pause` and `resume`."
   value       = one(module.worker[*].parked_toml)
 }
 
@@ -133,7 +133,7 @@ output "worker_security_group_id" {
 }
 
 output "migrate_tasks" {
-  description = "Inputs for `aws ecs run-task --cli-input-json` that run `hookgate-worker migrate`, keyed by `worker` and, with a relay, `relay`. The worker's task also turns the backlog on."
+  description = "Inputs for `aws ecs run-task --cli-input-json` that run `hookgate migrate`, keyed by `worker` and, with a relay, `relay`. The worker's task also turns the backlog on."
   value       = merge({}, module.worker[*].migrate_tasks...)
 }
 

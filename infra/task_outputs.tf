@@ -18,10 +18,9 @@ locals {
     },
   )
 
-  check_arguments = {
-    for role in ["gateway", "worker"] : role => role == "worker" && !local.has_api ? ["--config", "env:WORKER_CONFIG"] : [
-      "--role", role, "--config", local.in_s3 ? module.fetched.url : "env:HOOKGATE_CONFIG",
-    ]
+  config_arguments = {
+    gateway = local.in_s3 ? module.fetched.url : "env:HOOKGATE_CONFIG"
+    worker  = local.in_s3 && local.has_api ? module.fetched.url : "env:HOOKGATE_CONFIG"
   }
 }
 
@@ -41,7 +40,7 @@ output "check_tasks" {
       networkConfiguration = {
         awsvpcConfiguration = { subnets = var.task_subnet_ids, securityGroups = service.security_group_ids, assignPublicIp = "DISABLED" }
       }
-      overrides = { containerOverrides = [{ name = role, command = concat(["check", "--live"], local.check_arguments[role]) }] }
+      overrides = { containerOverrides = [{ name = role, command = ["check", "--live", "--role", role, "--config", local.config_arguments[role]] }] }
     })
   }
 }

@@ -419,14 +419,9 @@ variable "thresholds" {
 }
 
 variable "worker" {
-  description = "Settings of the worker, which delivers events to HTTP destinations, PostgreSQL, warehouses, Kafka and SQS, and of its optional relay (see modules/worker). `image`, `destinations` and `routes` are required, unless `api` is set: the workers then run the gateways' image, and only a relay needs `image`. `tasks` is the minimum number of workers, and they scale up to `max_tasks` if that is set. Secret names refer to `secrets` or `secret_arns`. Default: no worker, and you run your own consumers."
+  description = "Settings of the worker, which delivers events to HTTP destinations, PostgreSQL, warehouses, Kafka and SQS, and of its optional relay (see modules/worker). `destinations` and `routes` are required, unless `api` is set. `image` is an image of `hookgate`, by default that of the gateways. With `api`, only the relay uses it. `tasks` is the minimum number of workers, and they scale up to `max_tasks` if that is set. Secret names refer to `secrets` or `secret_arns`. Default: no worker, and you run your own consumers."
   type        = any
   default     = null
-
-  validation {
-    condition     = var.worker == null ? true : try(var.worker.image != null, false) || (var.api != null && try(var.worker.relay == null, true))
-    error_message = "worker.image is missing.\nhint: set it to the image of `hookgate-worker`. It is optional only with `api` and without `worker.relay`."
-  }
 }
 
 variable "history" {

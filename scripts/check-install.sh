@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
-# Installs the gateway and the worker as a user would, with `cargo install --git`, from a repository created from this
-# checkout's files. Then deletes that repository and, starting in an empty directory, delivers an event to an
-# application: first with `hookgate` alone, and then with `hookgate-worker` as a separate process.
+# Installs Hookgate as a user would, with `cargo install --git`, from a repository created from this checkout's files.
+# Then deletes that repository and, starting in an empty directory, delivers an event to an application: first with one
+# process, and then with a gateway and a separate worker.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -34,8 +34,8 @@ git -C "$repository" add --all --force
 git -C "$repository" -c user.name=test -c user.email=test@localhost -c commit.gpgsign=false commit --quiet --message all
 
 # Reuse the dependencies that are already built with the same features. Build the others without optimization, because
-# this check compiles only one plugin, once. The programs go to a separate directory, so that they do not overwrite the
-# binaries that the tests use.
+# this check compiles only one plugin, once. The program goes to a separate directory, so that it does not overwrite the
+# binary that the tests use.
 unoptimised=()
 for crate in aws-smithy-json aws-smithy-types cranelift-codegen cranelift-frontend hyper libmimalloc-sys redb regalloc2 ring tokio \
     wasmtime wasmtime-environ wasmtime-internal-cranelift zstd-sys; do
@@ -47,8 +47,8 @@ export CARGO_BUILD_BUILD_DIR=$target CARGO_INCREMENTAL=0
 ln -s "$(command -v env)" "$work/env"
 export RUSTC_WORKSPACE_WRAPPER=$work/env
 rm -rf "$target/debug/build/plugins/wasm32-unknown-unknown"
-# Build at low priority so that concurrent tests are not slowed. The installed programs run at normal priority, because
-# they have deadlines.
+# Build at low priority so that concurrent tests are not slowed. The installed program runs at normal priority, because
+# it has deadlines.
 install=(nice -n 19 cargo install --locked --debug "${unoptimised[@]}" --target-dir "$target/installed" --root "$work/prefix"
     --git "file://$repository")
 
@@ -57,13 +57,12 @@ mkdir -p "$work/toolchain/bin"
 printf '#!/bin/sh\necho /nowhere\n' >"$work/toolchain/bin/rustc"
 printf '#!/bin/sh\n[ "$1" != build ] && unset RUSTC && exec "%s" "$@"\n' "$(command -v cargo)" >"$work/toolchain/bin/cargo"
 chmod +x "$work"/toolchain/bin/*
-scripts/timed.sh "the installed worker" "5 minutes" "${install[@]}" hookgate-consumer
 if HOOKGATE_PLUGIN_TOOLCHAIN=$work/toolchain "${install[@]}" hookgate 2>"$work/lacking.log" ||
     ! grep -q '^error: .*: run `rustup target add wasm32-unknown-unknown`$' "$work/lacking.log"; then
     cd "$work" && fail "a build without the WebAssembly target did not fail with instructions for adding the target"
 fi
 grep '^error: .*rustup' "$work/lacking.log"
-scripts/timed.sh "the installed gateway" "5 minutes" "${install[@]}" hookgate
+scripts/timed.sh "the installed program" "5 minutes" "${install[@]}" hookgate
 forget_sources
 
 read -r ingress admin queue of_worker app < <(scripts/free_ports.py 5)
@@ -90,10 +89,10 @@ PYTHON
 started+=($!)
 await '^ready' app.log
 
-# serve: starts `hookgate serve` with the configuration in the current directory, and sends it a webhook.
+# serve OPTION...: starts `hookgate serve` with the configuration in the current directory, and sends it a webhook.
 serve() {
-    sed -i "/listen = \|^address = /{s/:8080\b/:$ingress/; s/:8081\b/:$admin/; s/:8082\b/:0/; s/:9324\b/:$queue/}" hookgate.toml
-    hookgate serve >gateway.log 2>&1 &
+    sed -i "/listen = /{s/:8080\b/:$ingress/; s/:8081\b/:$admin/; s/:8082\b/:0/}" hookgate.toml
+    hookgate serve "$@" >gateway.log 2>&1 &
     started+=($!)
     await '^ready' gateway.log
     hookgate send | tee send.log
@@ -112,13 +111,23 @@ stop hookgate
 
 mkdir separate
 cd separate
-hookgate init
-serve
-hookgate-worker init
-sed -i "s/:8090\b/:$of_worker/; s/:3000\b/:$app/" worker.toml
-hookgate-worker check 2>&1 | tee check.log
-[ "$(cat check.log)" = ok ] || fail "the configuration that 'hookgate-worker init' wrote has problems"
-hookgate-worker run >worker.log 2>&1 &
+hookgate init --to "http://127.0.0.1:$app/hooks"
+# The limits of the API's tenants would need a parking store that both processes can read.
+sed -i '/^\[api\]$/,/^$/d' hookgate.toml
+python3 -c 'import secrets; print(secrets.token_hex())' >worker.key
+cat >>hookgate.toml <<TOML
+
+[queue.listen]
+address = "127.0.0.1:$queue"
+access_keys.worker = "file:worker.key"
+
+[worker]
+admin_listen = "127.0.0.1:$of_worker"
+TOML
+serve --role gateway
+hookgate check --role worker 2>&1 | tee check.log
+[ "$(tail -n 1 check.log)" = "no problems in hookgate.toml" ] || fail "the worker's configuration has problems"
+hookgate serve --role worker >worker.log 2>&1 &
 started+=($!)
 await '^got /acme/github v1,' ../app.log
 stop "the worker"
@@ -126,4 +135,4 @@ stop "the gateway"
 
 kill "${started[0]}"
 started=()
-echo "install-check: the events from 'hookgate send' reached the application as signed requests, with one program and with two"
+echo "install-check: the events from 'hookgate send' reached the application as signed requests, with one process and with two"

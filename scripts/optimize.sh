@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
-# Builds `hookgate` and `hookgate-worker` into target/dist, with profile-guided optimization.
+# Builds `hookgate` into target/dist, with profile-guided optimization.
 #
-# It builds instrumented programs, runs training.py with them, and builds the programs again with the recorded profile.
+# It builds an instrumented program, runs training.py with it, and builds the program again with the recorded profile.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 . scripts/install.sh
@@ -11,7 +11,7 @@ work=$target/pgo
 profile=$work/merged.profdata
 host=$(rustc -vV | sed -n 's/^host: //p')
 output=$target/$host/dist
-programs=("$output/hookgate" "$output/hookgate-worker")
+program=$output/hookgate
 
 # Sets `profdata` to an llvm-profdata that can read this compiler's profiles.
 install_profdata() {
@@ -51,7 +51,7 @@ build() {
     read -ra flags <<<"${RUSTFLAGS:-}"
     flags+=("${@:3}")
     CARGO_ENCODED_RUSTFLAGS=$(IFS=$'\x1f' && echo "${flags[*]}") scripts/timed.sh "$1" "$2" \
-        cargo build --locked --profile dist --target "$host" --target-dir "$target" -p hookgate -p hookgate-consumer --bins
+        cargo build --locked --profile dist --target "$host" --target-dir "$target" -p hookgate --bins
 }
 
 install_profdata
@@ -63,10 +63,10 @@ elif [ -z "${CARGO_PROFILE_DIST_LTO:-}" ]; then
     say "using thin LTO, because fat LTO needs 12 GiB of memory and only $memory GiB are available"
 fi
 # The instrumentation is added before LTO, which would only make this stage slower.
-build "the instrumented programs" "15 minutes" -Cprofile-generate -Clto=off -Clinker-plugin-lto=no -Cembed-bitcode=no
+build "the instrumented program" "15 minutes" -Cprofile-generate -Clto=off -Clinker-plugin-lto=no -Cembed-bitcode=no
 
-# A new profile makes cargo compile every crate again, so unchanged programs keep theirs.
-if [ ! -f "$profile" ] || [ -n "$(find "${programs[@]}" scripts/training.py -newer "$profile")" ]; then
+# A new profile makes cargo compile every crate again, so an unchanged program keeps its profile.
+if [ ! -f "$profile" ] || [ -n "$(find "$program" scripts/training.py -newer "$profile")" ]; then
     rm -rf "$work/raw"
     LLVM_PROFILE_FILE=$work/raw/%m.profraw scripts/training.py "$output"
     # Code that has never run, such as the other backends, is left out. It would otherwise be optimized for size.
@@ -74,6 +74,6 @@ if [ ! -f "$profile" ] || [ -n "$(find "${programs[@]}" scripts/training.py -new
     mv "$work/raw/merged" "$profile"
 fi
 
-build "the optimized programs" "25 minutes" "-Cprofile-use=$profile"
+build "the optimized program" "25 minutes" "-Cprofile-use=$profile"
 mkdir -p "$target/dist"
-cp --remove-destination "${programs[@]}" "$target/dist"
+cp --remove-destination "$program" "$target/dist"

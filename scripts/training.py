@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
-"""Sends typical traffic through instrumented programs, for the profile-guided optimization in optimize.sh.
+"""Sends typical traffic through an instrumented program, for the profile-guided optimization in optimize.sh.
 
-It runs `hookgate` as `init` configures it, and then with a separate `hookgate-worker`. Exits with 1 if a response is wrong
-or an event is not delivered, because the profile would then describe error handling.
+It runs `hookgate` as `init` configures it, and then as a gateway with a separate worker. Exits with 1 if a response is
+wrong or an event is not delivered, because the profile would then describe error handling.
 """
 
 import argparse
@@ -28,16 +28,12 @@ SIZES = {300: 10, 2_000: 80, 20_000: 10}
 SHARE_OF_DUPLICATES = 0.03
 SHARE_OF_FORGERIES = 0.01
 
-SEPARATE_GATEWAY = """
+SEPARATE_ROLES = """
 server = {{ listen = "127.0.0.1:{webhooks}", drain_delay = "0s" }}
-admin.listen = "127.0.0.1:{admin}"
+admin.listen = "127.0.0.1:{gateway_admin}"
 store.path = "data"
 queue.listen = {{ address = "127.0.0.1:{queue}", access_keys.worker = "file:shared.key" }}
-"""
-
-SEPARATE_WORKER = """
-admin.listen = "127.0.0.1:{admin}"
-queue = {{ url = "http://127.0.0.1:{queue}/000000000000/events.fifo", access_key = "worker", secret = "file:shared.key" }}
+worker.admin_listen = "127.0.0.1:{worker_admin}"
 destinations.app = {{ url = "{url}", allow_private = true, secrets = ["file:shared.key"] }}
 routes = [{{ to = ["app"] }}]
 """
@@ -85,10 +81,9 @@ def headers_of(provider: str, event: Event, body: bytes, secret: str) -> dict[st
 
 
 class Training:
-    def __init__(self, fleet: Fleet, programs: Path, events: int) -> None:
+    def __init__(self, fleet: Fleet, program: Path, events: int) -> None:
         self.fleet = fleet
-        self.gateway = programs / "hookgate"
-        self.worker = programs / "hookgate-worker"
+        self.program = program
         self.events = events
         self.secret = secrets.token_hex()
 
@@ -127,7 +122,7 @@ class Training:
         return set(events)
 
     def exercise(self, setup: str, port: int) -> None:
-        """Sends events concurrently and then one at a time, waits for their delivery, and stops the programs."""
+        """Sends events concurrently and then one at a time, waits for their delivery, and stops the processes."""
         print(f"training {setup}", flush=True)
         application = self.fleet.application
         application.deliveries.clear()
@@ -144,31 +139,33 @@ class Training:
     def one_process(self) -> None:
         directory = self.directory("single")
         destination = self.fleet.application.url("single")
-        run([self.gateway, "init", "--provider", "github", "--tenant", "acme", "--to", destination], cwd=directory)
+        run([self.program, "init", "--provider", "github", "--tenant", "acme", "--to", destination], cwd=directory)
         configuration = (directory / "hookgate.toml").read_text()
         ports = {port: free_port() for port in (8080, 8081, 8082)}
         for default, port in ports.items():
             configuration = configuration.replace(f'"127.0.0.1:{default}"', f'"127.0.0.1:{port}"')
-        self.start("single", [self.gateway, "serve"], configuration + SOURCES, ports[8081])
+        self.start("single", [self.program, "serve"], configuration + SOURCES, ports[8081])
         self.exercise("one process with the history", ports[8080])
 
     def two_processes(self) -> None:
         webhooks, queue, gateway_admin, worker_admin = (free_port() for _ in range(4))
-        gateway = SEPARATE_GATEWAY.format(webhooks=webhooks, queue=queue, admin=gateway_admin)
-        self.start("gateway", [self.gateway, "serve"], gateway + SOURCES, gateway_admin)
-        worker = SEPARATE_WORKER.format(queue=queue, admin=worker_admin, url=self.fleet.application.url("worker"))
-        self.start("worker", [self.worker, "run"], worker, worker_admin)
+        url = self.fleet.application.url("worker")
+        configuration = SEPARATE_ROLES.format(
+            webhooks=webhooks, queue=queue, gateway_admin=gateway_admin, worker_admin=worker_admin, url=url
+        )
+        for role, admin in ("gateway", gateway_admin), ("worker", worker_admin):
+            self.start(role, [self.program, "serve", "--role", role], configuration + SOURCES, admin)
         self.exercise("a gateway, and a worker that uses the SQS API", webhooks)
 
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("programs", type=Path, help="the directory of both programs")
+    parser.add_argument("directory", type=Path, help="the directory that contains `hookgate`")
     parser.add_argument("--events", type=int, default=16_000, help="the number of concurrent events in each setup")
     arguments = parser.parse_args()
-    programs = arguments.programs.resolve()
-    with running_fleet(programs / "hookgate") as fleet:
-        training = Training(fleet, programs, arguments.events)
+    program = arguments.directory.resolve() / "hookgate"
+    with running_fleet(program) as fleet:
+        training = Training(fleet, program, arguments.events)
         training.one_process()
         training.two_processes()
 

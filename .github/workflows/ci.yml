@@ -107,16 +107,13 @@ jobs:
       - uses: actions/checkout@v6.0.2
         with:
           persist-credentials: false
-      - name: Build both images, and check that they start
+      - name: Build the image, and check that it starts
         run: |
           version=${GITHUB_REF_NAME#v}
           docker build --tag "hookgate:$version" .
-          docker build --tag "hookgate-worker:$version" --target worker .
+          docker run --rm --read-only --network none "hookgate:$version" --version
           mkdir -p target/images
-          for name in hookgate hookgate-worker; do
-            docker run --rm --read-only --network none "$name:$version" --version
-            docker save "$name:$version" | gzip >"target/images/$name-$version.tar.gz"
-          done
+          docker save "hookgate:$version" | gzip >"target/images/hookgate-$version.tar.gz"
       - uses: actions/upload-artifact@v6.0.0
         with:
           name: images

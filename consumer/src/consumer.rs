@@ -18,7 +18,7 @@ use hookgate_parking::any::ParkingSettings;
 use hookgate_payloads::PayloadLocation;
 use hookgate_postgres::{DatabaseSettings, schema_name};
 use hookgate_process::signals::StopSignals;
-use hookgate_worker::assembly::{DEFAULT_PARKING_DIRECTORY, StartError, Worker, WorkerOptions};
+use hookgate_worker::assembly::{DEFAULT_PARKING_DIRECTORY, StartError, Worker};
 use hookgate_worker::config::bounds;
 use hookgate_worker_aws::client::AccessKey;
 use hookgate_worker_aws::sqs::QueueSettings;
@@ -77,8 +77,8 @@ pub struct Consumer {
     pub breaker: breaker::Limits,
     /// The store for events that failed permanently. Defaults to a file in the directory `parking`.
     pub parking: ParkingSettings,
-    /// The address of the admin listener, which serves health checks, metrics and `hookgate-worker` commands. By
-    /// default, no listener is started.
+    /// The address of the admin listener, which serves health checks, metrics and the commands `hookgate parked` and
+    /// `hookgate destinations`. By default, no listener is started.
     pub admin: Option<SocketAddr>,
     /// The gateway's payload store: a directory, or `s3://BUCKET/PREFIX`. By default there is none, and events that are too
     /// large for the queue are parked.
@@ -86,7 +86,7 @@ pub struct Consumer {
 }
 
 impl Consumer {
-    /// Creates a consumer for the queue at `url`, with the same defaults as `worker.toml`.
+    /// Creates a consumer for the queue at `url`, with the same defaults as `[worker]` and `[retry]` in `hookgate.toml`.
     pub fn new(url: &str) -> Self {
         Self {
             url: url.to_owned(),
@@ -198,10 +198,7 @@ impl Consumer {
         if let ParkingSettings::Database(database) = &mut self.parking {
             check_database(database)?;
         }
-        let options = WorkerOptions {
-            payloads: self.payload_location()?,
-            ..WorkerOptions::default()
-        };
+        let payloads = self.payload_location()?;
         let queue = |url: &str| {
             QueueSettings::at(url, self.limits.visibility).with(self.region.clone(), None)
         };
@@ -219,13 +216,10 @@ impl Consumer {
             admin: self.admin,
             routes: vec![Route::all_to(&self.name)],
             destinations: [(self.name, destination)].into(),
+            payloads,
         };
         let stop = CancellationToken::new();
-        let mut worker_future = Box::pin(worker.with_options(options).run(
-            stop.clone(),
-            drop,
-            |_| async {},
-        ));
+        let mut worker_future = Box::pin(worker.run(stop.clone()));
         tokio::select! {
             ended = &mut worker_future => return ended,
             () = shutdown => stop.cancel(),

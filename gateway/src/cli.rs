@@ -30,6 +30,7 @@ mod recovery;
 #[cfg(test)]
 mod reference;
 mod rejects;
+mod relay;
 mod routes;
 mod send;
 mod serve;
@@ -42,12 +43,13 @@ mod times;
 mod worker;
 
 use std::io::Write;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use admin_client::exit_code;
 use api::ApiCommand as _;
 use clap::{CommandFactory as _, Parser, Subcommand};
 use hookgate_process::log::LogFormat;
+use hookgate_worker::hosted::DEFAULT_PARKING_DIRECTORY;
 pub use json_lines::{JsonLines, wants_json};
 use json_report::WithJson;
 use output::IgnoreBrokenPipe;
@@ -58,6 +60,8 @@ pub const EXIT_OK: u8 = 0;
 pub const EXIT_FAILED: u8 = 1;
 /// Exit code for a configuration error (`EX_CONFIG` in sysexits.h).
 pub const EXIT_CONFIG: u8 = 78;
+
+const DEFAULT_CONFIG: &str = "hookgate.toml";
 
 /// An edge webhook gateway that authenticates, deduplicates and queues every event before it responds.
 #[derive(Debug, Parser)]
@@ -80,6 +84,9 @@ pub enum Command {
     /// Receive webhooks and deliver their events until SIGTERM or SIGINT; SIGHUP reloads the configuration
     #[command(after_help = help::SERVE)]
     Serve(serve::ServeCommand),
+    /// Publish the rows of a PostgreSQL outbox table to HTTP endpoints and SQS queues, until SIGTERM or SIGINT
+    #[command(after_help = help::RELAY)]
+    Relay(relay::RelayCommand),
     /// Check a configuration and its plugins, secrets and backends, and print every problem
     #[command(after_help = help::CHECK)]
     Check(check::CheckCommand),
@@ -173,14 +180,23 @@ pub enum Command {
 #[derive(Debug, clap::Args)]
 pub struct ConfigFile {
     /// The configuration: a file, s3://BUCKET/KEY, or env:NAME for an environment variable that contains its text
-    #[arg(long, value_name = "FILE", default_value = "hookgate.toml")]
+    #[arg(long, value_name = "FILE", default_value = DEFAULT_CONFIG)]
     pub config: PathBuf,
+}
+
+/// Returns whether `config` is the default configuration, and does not exist.
+fn is_unconfigured(config: &Path) -> bool {
+    config == Path::new(DEFAULT_CONFIG) && !config.exists()
+}
+
+/// Returns whether there is no configuration, but the default parking directory of a Rust `Consumer`.
+fn is_consumer(config: &Path) -> bool {
+    is_unconfigured(config) && Path::new(DEFAULT_PARKING_DIRECTORY).is_dir()
 }
 
 /// Runs a command and returns its exit code. If the reader closes the output early, the command still finishes and
 /// returns the same exit code.
 pub fn run(command: Command, out: &mut dyn Write, err: &mut dyn Write) -> u8 {
-    hookgate_delivery::program::set_program_name("hookgate");
     // These commands run until their output is closed, so they must see the broken pipe.
     let is_endless = matches!(
         command,
@@ -200,6 +216,7 @@ pub fn run(command: Command, out: &mut dyn Write, err: &mut dyn Write) -> u8 {
             })
         }
         Command::Serve(command) => serve::run(&command, out, err),
+        Command::Relay(command) => relay::run(&command, out, err),
         Command::Restore(WithJson { command, json }) => {
             json_report::run(json, out, |out, _| recovery::restore(&command, out, err))
         }

@@ -6,7 +6,7 @@ use std::process::ExitCode;
 
 use clap::Parser;
 use hookgate::cli::{self, Cli, JsonLines};
-use hookgate_process::log::{LogFormat, LogSettings};
+use hookgate_process::log::LogFormat;
 use mimalloc::MiMalloc;
 
 /// In measurements, mimalloc used a fifth less CPU time per delivery than the glibc allocator.
@@ -52,15 +52,7 @@ fn write_json(text: &str) {
 }
 
 fn start_log(format: LogFormat) {
-    let settings = LogSettings {
-        format,
-        // Released configurations that set both variables expect the gateway to use `RUST_LOG`.
-        variables: ["RUST_LOG", "HOOKGATE_LOG"],
-        default_filter: "info",
-        show_target: true,
-        json_context: true,
-    };
-    if let Some(warning) = settings.init() {
+    if let Some(warning) = format.init() {
         tracing::warn!("{warning}");
     }
     if format == LogFormat::Json {

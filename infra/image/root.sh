@@ -1,15 +1,15 @@
 #!/bin/sh
-# root.sh TREE PROGRAM DESTINATION [RDS_BUNDLE]
+# root.sh TREE DESTINATION [RDS_BUNDLE]
 #
-# Assembles the root filesystem of an image: one program from the output of infra/package/tree.sh with its licences and
-# SBOM, the shared libraries that it links, CA certificates, and the user account. The Dockerfile's final stages contain
-# only this filesystem and the mount points of their volumes.
+# Assembles the root filesystem of an image: the program from the output of infra/package/tree.sh with its licences and
+# SBOM, the shared libraries that it links, CA certificates, and the user account. The Dockerfile's final stage contains
+# only this filesystem and the mount points of its volumes.
 set -eu
 
 fail() { printf 'root.sh: %s\n' "$*" >&2; exit 1; }
 
-[ $# = 3 ] || [ $# = 4 ] || fail "usage: root.sh TREE PROGRAM DESTINATION [RDS_BUNDLE]"
-binary=$1/bin/$2 about=$1/share/doc/hookgate name=$2 image=$3 rds_bundle=${4:-}
+[ $# = 2 ] || [ $# = 3 ] || fail "usage: root.sh TREE DESTINATION [RDS_BUNDLE]"
+binary=$1/bin/hookgate about=$1/share/doc/hookgate image=$2 rds_bundle=${3:-}
 [ -x "$binary" ] || fail "the program $binary does not exist
 hint: infra/package/tree.sh target/dist $1"
 [ -e "$image" ] && fail "$image already exists
@@ -21,8 +21,8 @@ hint: install the package ca-certificates"
 hint: download https://truststore.pki.rds.amazonaws.com/global/global-bundle.pem"
 
 mkdir -p "$image/etc/ssl/certs"
-install -m 0555 "$binary" "$image/$name"
-install -D -m 0444 -t "$image/usr/share/doc/hookgate" "$about/LICENSE" "$about/$name.licenses.txt" "$about/$name.cdx.json"
+install -m 0555 "$binary" "$image/hookgate"
+install -D -m 0444 -t "$image/usr/share/doc/hookgate" "$about/LICENSE" "$about/hookgate.licenses.txt" "$about/hookgate.cdx.json"
 
 # Copies the dynamic loader and the shared libraries to the paths where the program expects them.
 ldd "$binary" | sed -n 's/^[^/]*\(\/[^ ]*\) (0x.*$/\1/p' | while read -r library; do
@@ -31,7 +31,7 @@ ldd "$binary" | sed -n 's/^[^/]*\(\/[^ ]*\) (0x.*$/\1/p' | while read -r library
 done
 
 # The directory for custom plugins. It must exist, because the deployment configurations refer to it.
-[ "$name" != hookgate ] || mkdir "$image/plugins"
+mkdir "$image/plugins"
 install -m 0444 "$authorities" "$image$authorities"
 # Kept apart from the system's authorities, so that only a database URL that names this file trusts Amazon RDS.
 [ -z "$rds_bundle" ] || install -m 0444 "$rds_bundle" "$image/rds-global-bundle.pem"
@@ -43,5 +43,5 @@ chmod 0444 "$image"/etc/passwd "$image"/etc/group "$image"/etc/nsswitch.conf
 # Mount points for the container engine, and for the operator's configuration and secrets.
 mkdir -p "$image/dev" "$image/proc" "$image/sys" "$image/tmp" "$image/config" "$image/secrets" "$image/tls"
 # The parent of the data volume's mount point, which the Dockerfile adds.
-[ "$name" != hookgate ] || mkdir -p "$image/var/lib"
+mkdir -p "$image/var/lib"
 find "$image" -type d -exec chmod 0555 {} +

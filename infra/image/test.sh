@@ -23,31 +23,26 @@ trap finish EXIT
 ok() { passed=$((passed + 1)); say "ok: $*"; }
 wrong() { say "failed: $1" >&2; shift; [ $# = 0 ] || cat "$@" >&2; printf '%d passed, 1 failed\n' "$passed"; exit 1; }
 
-image=$work/image worker=$work/worker
+image=$work/image
 infra/package/tree.sh "$(dirname "$binary")" "$work/tree"
 # Any certificate can replace the bundle of Amazon RDS, because this test connects to no database.
 rds_bundle=tests/fixtures/sns.pem
-infra/image/root.sh "$work/tree" hookgate "$image" "$rds_bundle"
-infra/image/root.sh "$work/tree" hookgate-worker "$worker" "$rds_bundle"
+infra/image/root.sh "$work/tree" "$image" "$rds_bundle"
 chmod 0755 "$work"
 
 # When this script runs as root, use user 65532 outside the user namespace too.
 as_user=()
 if [ "$(id -u)" = 0 ]; then as_user=(setpriv --reuid 65532 --regid 65532 --clear-groups); fi
 secret="a secret of the image's test"
-# run CONFIGURATION ARGUMENTS...: runs the gateway inside its image.
-run() { local config=$1; shift; inside "$image" HOOKGATE_CONFIG "$config" /hookgate "$@"; }
-# work CONFIGURATION ARGUMENTS...: runs the worker inside its image.
-work() { local config=$1; shift; inside "$worker" WORKER_CONFIG "$config" /hookgate-worker "$@"; }
-# inside ROOT VARIABLE CONFIGURATION PROGRAM ARGUMENTS...
-inside() {
-    local root=$1 variable=$2 config=$3
-    shift 3
+# run CONFIGURATION ARGUMENTS...: runs the program inside the image.
+run() {
+    local config=$1
+    shift
     "${as_user[@]}" bwrap --unshare-user --unshare-pid --unshare-ipc --unshare-uts --uid 65532 --gid 65532 \
-        --cap-drop ALL --die-with-parent --ro-bind "$root" / --proc /proc --dev /dev --chdir / \
-        --clearenv --setenv "$variable" "$config" --setenv GITHUB_WEBHOOK_SECRET "$secret" \
+        --cap-drop ALL --die-with-parent --ro-bind "$image" / --proc /proc --dev /dev --chdir / \
+        --clearenv --setenv HOOKGATE_CONFIG "$config" --setenv GITHUB_WEBHOOK_SECRET "$secret" \
         "${mounts[@]}" \
-        "$@"
+        /hookgate "$@"
 }
 mkdir "$work"/{gateway-secrets,worker-secrets,tls,data}
 printf '%s' "$secret" >"$work/gateway-secrets/GITHUB_WEBHOOK_SECRET"
@@ -58,45 +53,33 @@ chmod -R a+rX "$work"/*-secrets "$work/tls"
 [ "$(id -u)" != 0 ] || chown 65532:65532 "$work/data"
 mounts=()
 
-# --- Contents of the images.
-[ -z "$(find "$image" -perm /0222)" ] || wrong "the gateway image has writable files: $(find "$image" -perm /0222 | head -3)"
+# --- Contents of the image.
+[ -z "$(find "$image" -perm /0222)" ] || wrong "the image has writable files: $(find "$image" -perm /0222 | head -3)"
 [ -z "$(find "$image" -perm /6000)" ] || wrong "a file has a set-user-id bit"
 [ "$(find "$image" -type f -perm /0111 -not -path '*/lib*' | wc -l)" = 1 ] || wrong "the image contains a program other than the gateway"
 [ "$(run "" providers --plugins /plugins | wc -l)" -gt 200 ] || wrong "providers are missing"
-ok "the gateway image contains only the program, its providers and its libraries; nothing is writable; $(du -sh --apparent-size "$image" | cut -f1) with the $(basename "$(dirname "$binary")") build"
+ok "the image contains only the program, its providers and its libraries; nothing is writable; $(du -sh --apparent-size "$image" | cut -f1) with the $(basename "$(dirname "$binary")") build"
 
-[ -z "$(find "$worker" -perm /0222)" ] || wrong "the worker image has writable files"
-[ "$(find "$worker" -type f -perm /0111 -not -path '*/lib*')" = "$worker/hookgate-worker" ] || wrong "the worker image contains a program other than the worker"
-[ ! -e "$worker/plugins" ] || wrong "the worker image contains plugins"
-ok "the worker image contains only its program and libraries; $(du -sh --apparent-size "$worker" | cut -f1)"
-
-for program in "$image/hookgate" "$worker/hookgate-worker"; do
-    name=${program##*/}
-    cmp "$program" "$work/tree/bin/$name" || wrong "$name differs from the packaged program"
-    for file in LICENSE "$name.licenses.txt" "$name.cdx.json"; do
-        cmp "${program%/*}/usr/share/doc/hookgate/$file" "$work/tree/share/doc/hookgate/$file" || wrong "$file differs from the packaged file"
-    done
+cmp "$image/hookgate" "$work/tree/bin/hookgate" || wrong "hookgate differs from the packaged program"
+for file in LICENSE hookgate.licenses.txt hookgate.cdx.json; do
+    cmp "$image/usr/share/doc/hookgate/$file" "$work/tree/share/doc/hookgate/$file" || wrong "$file differs from the packaged file"
 done
-ok "programs, licences and SBOMs match the packages"
+ok "the program, the licences and the SBOM match the packages"
 
 bundle_path=$(sed -n 's/^  ca_source = .* : "\(.*\)"$/\1/p' infra/modules/history/main.tf)
-for root in "$image" "$worker"; do
-    cmp "$root/$bundle_path" "$rds_bundle" || wrong "the bundle of Amazon RDS is not where Terraform expects it"
-done
-ok "both images have the bundle of Amazon RDS at /$bundle_path"
+cmp "$image/$bundle_path" "$rds_bundle" || wrong "the bundle of Amazon RDS is not where Terraform expects it"
+ok "the image has the bundle of Amazon RDS at /$bundle_path"
 
-infra/image/root.sh "$work/tree" hookgate-worker "$work/without-bundle"
-[ "$(diff -rq "$worker" "$work/without-bundle")" = "Only in $worker: $bundle_path" ] ||
+infra/image/root.sh "$work/tree" "$work/without-bundle"
+[ "$(diff -rq "$image" "$work/without-bundle")" = "Only in $image: $bundle_path" ] ||
     wrong "an image without the bundle of Amazon RDS differs in more or less than that file"
 ok "an image can be assembled without the bundle of Amazon RDS"
 
-for root in image worker; do
-    grep -q "^COPY --from=build /$root /\$" Dockerfile && grep -q "infra/image/root.sh .* /$root\( .*\)\?$" Dockerfile ||
-        wrong "the Dockerfile does not copy the output of root.sh from /$root"
-done
-[ "$(sed -n '/^FROM scratch/,$p' Dockerfile | grep -E '^(COPY|ADD|RUN)' | grep -vcE ' (/parking|/config-cache|/var/lib/hookgate|/run/hookgate) \1$')" = 2 ] ||
-    wrong "the Dockerfile's final stages contain more than the output of root.sh"
-ok "the Dockerfile's final stages contain only the output of root.sh"
+grep -q '^COPY --from=build /image /$' Dockerfile && grep -q 'infra/image/root.sh /tree /image\( .*\)\?$' Dockerfile ||
+    wrong "the Dockerfile does not copy the output of root.sh from /image"
+[ "$(sed -n '/^FROM scratch/,$p' Dockerfile | grep -E '^(COPY|ADD|RUN)' | grep -vcE ' (/config-cache|/var/lib/hookgate|/run/hookgate) \1$')" = 1 ] ||
+    wrong "the Dockerfile's final stage contains more than the output of root.sh"
+ok "the Dockerfile's final stage contains only the output of root.sh"
 
 [[ $(sed -n 's/^ARG RUST_VERSION=//p' Dockerfile) == "$(sed -n 's/^rust-version = "\(.*\)"$/\1/p' Cargo.toml)"* ]] ||
     wrong "the Dockerfile uses a different Rust version than Cargo.toml"
@@ -108,8 +91,6 @@ ok "each architecture has its own build caches"
 
 # --- Startup.
 run "" --version >"$work/said" 2>&1 || wrong "the gateway does not start" "$work/said"
-ok "$(cat "$work/said")"
-work "" --version >"$work/said" 2>&1 || wrong "the worker does not start" "$work/said"
 ok "$(cat "$work/said")"
 
 # The Dockerfile adds this mount point.
@@ -232,8 +213,10 @@ run "$config" check --offline --role worker --config env:HOOKGATE_CONFIG >"$work
 ok "config.yaml, role worker: check warns only of the parking file"
 is_valid "config.yaml with a parking table" "$(sed '/^path = "\/parking"$/d; s/^# \(table\|region\) = /\1 = /' <<<"$config")" worker
 
-work '
+run '
 [queue]
+kind = "sqs"
+[queue.sqs]
 url = "https://sqs.eu-central-1.amazonaws.com/123456789012/hookgate-events.fifo"
 [parking]
 path = "/parking"
@@ -242,8 +225,8 @@ url = "https://orders.example.com/events"
 secrets = ["file:/secrets/ORDERS_SIGNING_SECRET"]
 [[routes]]
 to = ["orders"]
-' check --offline --config env:WORKER_CONFIG >"$work/said" 2>&1 && [ "$(tail -n1 "$work/said")" = ok ] &&
+' check --offline --role worker --config env:HOOKGATE_CONFIG >"$work/said" 2>&1 &&
     grep -q '^1 problem in ' "$work/said" && grep -q 'warning: parking: the parking store is on this machine' "$work/said" ||
-    wrong "hookgate-worker must accept a worker.toml, and warn only of its parking file" "$work/said"
-ok "the check of hookgate-worker warns only of the parking file"
+    wrong "check must accept a worker's configuration without sources, and warn only of its parking file" "$work/said"
+ok "a worker's configuration without sources: check warns only of the parking file"
 printf '%d passed, 0 failed\n' "$passed"

@@ -53,9 +53,7 @@ groups:
           description: See docs/guides/limits.md#large-events.
 
       - alert: HookgateHistoryBehind
-        expr: >-
-          max by (job) (hookgate_history_behind) > 0
-          or max by (job) (hookgate_worker_history_behind) > 0
+        expr: max by (job) (hookgate_history_behind) > 0
         for: 5m
         labels: { severity: warning }
         annotations:
@@ -63,9 +61,7 @@ groups:
           description: See docs/guides/history.md.
 
       - alert: HookgateTraceExportFailing
-        expr: >-
-          max by (job) (rate(hookgate_trace_export_failures_total[5m])) > 0
-          or max by (job) (rate(hookgate_worker_trace_export_failures_total[5m])) > 0
+        expr: max by (job) (rate(hookgate_trace_export_failures_total[5m])) > 0
         for: 15m
         labels: { severity: warning }
         annotations:

@@ -1,18 +1,16 @@
 #!/usr/bin/env bash
-# build.sh PROGRAMS DESTINATION
+# build.sh PROGRAM_DIRECTORY DESTINATION
 #
 # Builds the archive and the Debian package, with checksums, for this machine's architecture and C library. The build is
-# reproducible: the same programs and commit produce the same bytes.
+# reproducible: the same program and commit produce the same bytes.
 set -euo pipefail
 here=$(dirname "$(realpath "$0")")
 . "$here/../../scripts/install.sh"
 
-[ $# = 2 ] || fail "usage: build.sh PROGRAMS DESTINATION"
+[ $# = 2 ] || fail "usage: build.sh PROGRAM_DIRECTORY DESTINATION"
 command -v dpkg-shlibdeps >/dev/null 2>&1 || apt_install "which builds Debian packages" dpkg-dev
 version=$("$here/version.sh")
-for name in hookgate hookgate-worker; do
-    [ "$("$1/$name" --version)" = "$name ${version%+*}" ] || fail "$1/$name is not version ${version%+*}: rebuild it"
-done
+[ "$("$1/hookgate" --version)" = "hookgate ${version%+*}" ] || fail "$1/hookgate is not version ${version%+*}: rebuild it"
 export SOURCE_DATE_EPOCH=${SOURCE_DATE_EPOCH:-$(git -C "$here" log -1 --format=%ct 2>/dev/null || date +%s)}
 umask 022
 mkdir -p "$2"
@@ -23,7 +21,7 @@ folder=hookgate-$version-linux-$(uname -m)
 architecture=$(dpkg --print-architecture)
 deb=hookgate_${version}_$architecture.deb
 
-echo "package: programs, manual pages, completions, licences and SBOMs"
+echo "package: program, manual pages, completions, licences and SBOM"
 "$here/tree.sh" "$1" "$work/$folder"
 cd "$work"
 

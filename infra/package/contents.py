@@ -1,4 +1,4 @@
-"""Writes what each program is made of: NAME.cdx.json (an SBOM, CycloneDX 1.5) and NAME.licenses.txt.
+"""Writes what the program is made of: hookgate.cdx.json (an SBOM, CycloneDX 1.5) and hookgate.licenses.txt.
 
     contents.py DIRECTORY
 
@@ -17,8 +17,6 @@ from typing import Any
 from urllib.parse import quote
 
 ROOT = Path(__file__).resolve().parents[2]
-# By program: its package.
-PROGRAMS = {"hookgate": "hookgate", "hookgate-worker": "hookgate-consumer"}
 LICENCE_FILE = re.compile(r"(licen[cs]e|copying|copyright|notice)(?!.*\.(rs|py|sh|toml)$)", re.IGNORECASE)
 
 # Name and version.
@@ -115,10 +113,10 @@ def sbom(crates: dict[Key, Crate], root: Key) -> dict[str, Any]:
     }
 
 
-def licences(crates: dict[Key, Crate], root: Key, program: str) -> str:
+def licences(crates: dict[Key, Crate], root: Key) -> str:
     """Returns a line for each crate of others, then each of their texts once."""
     lines = [
-        f"{program} is under the licence in LICENSE. It holds Rust's standard library (MIT OR Apache-2.0) and these crates.",
+        "hookgate is under the licence in LICENSE. It holds Rust's standard library (MIT OR Apache-2.0) and these crates.",
         "The numbers are those of their texts below; a crate that comes without one has its address instead.",
         "",
     ]
@@ -137,12 +135,10 @@ def licences(crates: dict[Key, Crate], root: Key, program: str) -> str:
 def main(directory: Path) -> None:
     host = run(ROOT, "rustc", "--print", "host-tuple").strip()
     crates: dict[Key, Crate] = {}
-    roots = {key[0]: key for key in read(crates, ROOT, host, *(f"--package={name}" for name in PROGRAMS.values()))}
-    crates[roots["hookgate"]].links.update(read(crates, ROOT / "plugins", "wasm32-unknown-unknown", "--workspace"))
-    for program, package in PROGRAMS.items():
-        text = json.dumps(sbom(crates, roots[package]), indent=1) + "\n"
-        (directory / f"{program}.cdx.json").write_text(text, encoding="utf-8")
-        (directory / f"{program}.licenses.txt").write_text(licences(crates, roots[package], program), encoding="utf-8")
+    (root,) = read(crates, ROOT, host, "--package=hookgate")
+    crates[root].links.update(read(crates, ROOT / "plugins", "wasm32-unknown-unknown", "--workspace"))
+    (directory / "hookgate.cdx.json").write_text(json.dumps(sbom(crates, root), indent=1) + "\n", encoding="utf-8")
+    (directory / "hookgate.licenses.txt").write_text(licences(crates, root), encoding="utf-8")
 
 
 if __name__ == "__main__":

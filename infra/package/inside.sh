@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Runs inside the minimal Debian container that machine.sh boots. Tests the package from installation to purge, an
-# installation with a separate worker, and then the archive.
+# Runs inside the minimal Debian container that machine.sh boots. Tests the package from installation to purge, the
+# upgrade of an installation with the service hookgate-worker, and then the archive.
 set -euo pipefail
 [ "$(systemd-detect-virt --container)" = systemd-nspawn ] && [ "$0" = /opt/inside.sh ] ||
     { echo "this script installs and purges Hookgate, so run it only through machine.sh" >&2; exit 1; }
@@ -28,8 +28,8 @@ within() {
 }
 says() { grep -q -- "$1" said || wrong "the output does not contain: $1"; }
 gateway() { hookgate "$@" --config /etc/hookgate/hookgate.toml; }
-worker() { hookgate-worker "$@" --config /etc/hookgate/worker.toml; }
-is() { [ "$(systemctl is-active hookgate hookgate-worker | xargs)" = "$1" ] || wrong "expected these service states: $1"; }
+# is STATE [UNIT]
+is() { [ "$(systemctl is-active "${2:-hookgate}")" = "$1" ] || wrong "${2:-hookgate} is not $1"; }
 cannot() { ! runuser -u "$1" -- test "$2" "$3" || wrong "$1 has $2 of $3"; }
 # start_application: starts or restarts the application with the secret in app.key. The application is a separate copy
 # of the gateway, which verifies each request's signature.
@@ -58,14 +58,14 @@ received() {
 }
 # add_destination: follows the instructions in the initial hookgate.toml.
 add_destination() { sed -i "s/^#\([^ ]\)/\1/; s|http://localhost:3000/hooks|$application|" /etc/hookgate/hookgate.toml; }
-# is_parked PROGRAM: checks that the event with the id `unrouted` is parked.
-is_parked() { "$1" parked list --json | grep '"first": "unrouted~'; }
+# is_parked: checks that the key in the old worker's parking file is parked.
+is_parked() { gateway parked list | grep acme.orders.parked; }
 
 # --- Installation.
 begun=$(now)
 does dpkg --install /opt/hookgate.deb
 installed=$(now)
-is "inactive inactive"
+is inactive
 # Running `check` as root before the first start must not create files that the service cannot open.
 does gateway check
 does systemctl enable --now hookgate
@@ -73,15 +73,12 @@ does gateway send acme/github --id first
 says '^202'
 ok "installed in $((installed - begun)) ms; checked, started and the first delivery accepted $(($(now) - installed)) ms later"
 does dpkg --verify hookgate
-does systemd-analyze verify --man=no hookgate.service hookgate-worker.service
-[ ! -s said ] || wrong "systemd reports a problem in a unit"
+does systemd-analyze verify --man=no hookgate.service
+[ ! -s said ] || wrong "systemd reports a problem in the unit"
 [ "$(echo /etc/hookgate/*)" = "$(echo /etc/hookgate/{app.key,github.key,hookgate.toml})" ] || wrong "the initial files are not as documented"
-for file in /etc/hookgate/* /var/lib/hookgate; do
-    cannot hookgate-worker -r "$file"
-    cannot nobody -r "$file"
-done
+for file in /etc/hookgate/* /var/lib/hookgate; do cannot nobody -r "$file"; done
 for file in /etc/hookgate/*; do cannot hookgate -w "$file"; done
-ok "systemd verifies the units; only the service can read its files, and it cannot change them"
+ok "systemd verifies the unit; only the service can read its files, and it cannot change them"
 
 # --- Configuration.
 does gateway status
@@ -96,11 +93,11 @@ does gateway check
 does systemctl restart hookgate
 does systemctl reload hookgate
 within received 1
-is "active inactive"
+is active
 [ "$(stat -c %U /var/lib/hookgate/parking/parking.redb)" = hookgate ] || wrong "the parking store is not in the state directory"
 [ "$(stat -c %U /var/lib/hookgate/history/catalog.sqlite)" = hookgate ] || wrong "the history is not in the state directory"
 grep -qx 'directory = "/var/lib/hookgate/payloads"' /etc/hookgate/hookgate.toml || wrong "the payload store is not in the state directory"
-ok "the event waits until a destination is added, and the one service then delivers it, signed"
+ok "the event waits until a destination is added, and the service then delivers it, signed"
 
 # --- Upgrade.
 dpkg-deb --raw-extract /opt/hookgate.deb next
@@ -113,16 +110,16 @@ within is_draining
 does gateway send acme/github --id during
 [ "$(stat -c %i /usr/bin/hookgate)" = "$program" ] || wrong "the program was replaced before the gateway had drained"
 wait $! || { cp upgrade said; wrong "the upgrade fails"; }
-is "active inactive"
+is active
 [ "$(sha256sum /etc/hookgate/*)" = "$before" ] || wrong "the configuration has changed"
 does gateway send acme/github --id first
 says '^200'
 within received 2
-ok "an upgrade drains first, keeps the configuration, the claims and an event received during the drain, and restarts only the services that were running"
+ok "an upgrade drains first, keeps the configuration, the claims and an event received during the drain, and restarts the service"
 
 # --- Removal.
 does dpkg --remove hookgate
-is "inactive inactive"
+is inactive
 [ "$(sha256sum /etc/hookgate/*)" = "$before" ] || wrong "a removal changes the configuration"
 rm /etc/hookgate/hookgate.env
 does dpkg --purge hookgate
@@ -130,16 +127,16 @@ says "kept /var/lib/hookgate:"
 [ ! -e /etc/hookgate ] && [ -s /var/lib/hookgate/segments/CHECKPOINT ] || wrong "a purge left the configuration, or deleted the data"
 ok "a removal keeps the configuration; a purge keeps the data"
 
-# --- An installation with a separate worker, with the files that the package of 0.2.0 wrote.
+# --- An installation with the service hookgate-worker, with the files that the package of 0.2.0 wrote.
 does dpkg --install /opt/hookgate.deb
 rm /etc/hookgate/*
 does gateway init
-does worker init
-sed -i -e 's|^path = "data"$|path = "/var/lib/hookgate"|' -e '/^cache = /d' -e '/^\[api\]$/,/^$/d' /etc/hookgate/hookgate.toml
-sed -i '/^\[payloads\]$/,/^$/d' /etc/hookgate/{hookgate,worker}.toml
+sed -i -e 's|^path = "data"$|path = "/var/lib/hookgate"|' -e '/^cache = /d' /etc/hookgate/hookgate.toml
+sed -i -e '/^\[api\]$/,/^$/d' -e '/^\[payloads\]$/,/^$/d' -e '/^\[history\]$/,/^$/d' /etc/hookgate/hookgate.toml
 rm /etc/hookgate/{admin,encryption}.key
-sed -i "s|http://localhost:3000/hooks|$application|" /etc/hookgate/worker.toml
-printf '\n[parking]\npath = "/var/lib/hookgate-worker"\n' >>/etc/hookgate/worker.toml
+echo "$APP_SECRET" >/etc/hookgate/app.key
+printf '[parking]\npath = "/var/lib/hookgate-worker"\n' >/etc/hookgate/worker.toml
+useradd --system --user-group hookgate-worker
 while read -r file owner mode; do
     chown "$owner" "/etc/hookgate/$file"
     chmod "$mode" "/etc/hookgate/$file"
@@ -152,66 +149,67 @@ worker.toml root:hookgate-worker 0640
 FILES
 rm -r /var/lib/hookgate/parking
 does runuser -u hookgate -- hookgate stores accept-loss parking --config /etc/hookgate/hookgate.toml
+# Like the old worker, this service locks its parking file.
+cp -r /opt/parking /var/lib/hookgate-worker
+chown -R hookgate-worker: /var/lib/hookgate-worker
+cat >/usr/lib/systemd/system/hookgate-worker.service <<'UNIT'
+[Service]
+User=hookgate-worker
+StateDirectory=hookgate-worker
+StateDirectoryMode=0700
+ExecStart=flock /var/lib/hookgate-worker/parking.redb sleep infinity
+SuccessExitStatus=143
+
+[Install]
+WantedBy=multi-user.target
+UNIT
 start_application
 does systemctl enable --now hookgate hookgate-worker
-does gateway send acme/github --id separate
-within received 1
-# Without a matching route, the next event is parked. Polling is disabled, so that only the reload can apply the change.
-printf '\n[reload]\nwatch = "0s"\n' >>/etc/hookgate/worker.toml
-does systemctl restart hookgate-worker
-sed -i 's|^\[destinations\.app\]|[destinations.unused]\nurl = "'$application'"\nallow_private = true\n\n&|
-    s|^to = \["app"\]|source = "none"\nto = ["app", "unused"]|' /etc/hookgate/worker.toml
-does systemctl reload hookgate-worker
-has_reloaded() { worker destinations list | grep unused; }
-within has_reloaded
-does gateway send acme/github --id unrouted
-within is_parked worker
-ok "hookgate-worker delivers from worker.toml, and reloads it"
 
-before=$(sha256sum /etc/hookgate/* && stat -c '%U:%G %a' /etc/hookgate/*) begun=$(now)
+before=$(sha256sum /etc/hookgate/*.* && stat -c '%U:%G %a' /etc/hookgate/*.*) begun=$(now)
 does dpkg --install next.deb
 took=$(($(now) - begun))
-is "active active"
+says 'NOTHING IS DELIVERED'
+is active
+is inactive hookgate-worker
+! systemctl is-enabled hookgate-worker >said 2>&1 || wrong "hookgate-worker is still enabled"
 does /usr/libexec/hookgate/setup
-[ "$(sha256sum /etc/hookgate/* && stat -c '%U:%G %a' /etc/hookgate/*)" = "$before" ] || wrong "the configuration has changed"
-does is_parked worker
-ok "an upgrade keeps both services, their files and the parked event, and took $took ms"
+[ "$(sha256sum /etc/hookgate/*.* && stat -c '%U:%G %a' /etc/hookgate/*.*)" = "$before" ] || wrong "the configuration has changed"
+does gateway send acme/github --id waiting
+says '^202'
+does is_parked
+ok "an upgrade removes the service hookgate-worker, adopts its parked events, restarts the gateway, and took $took ms"
 
-echo 'nonsense' >>/etc/hookgate/worker.toml
-! dpkg --install next.deb >said 2>&1 || wrong "the upgrade succeeded although the worker failed to start"
-says "hookgate-worker failed to start"
-is "active failed"
-sed -i '$d' /etc/hookgate/worker.toml
+echo 'nonsense' >>/etc/hookgate/hookgate.toml
+! dpkg --install next.deb >said 2>&1 || wrong "the upgrade succeeded although the service failed to start"
+says "hookgate failed to start"
+is failed
+sed -i '$d' /etc/hookgate/hookgate.toml
 does dpkg --configure hookgate
-is "active active"
+is active
 ok "a service that fails to restart is reported, and is started after the fix"
 
-# --- Moving to one service, as in docs/operations/upgrading.md.
-does systemctl disable --now hookgate-worker
-does mv -T /var/lib/hookgate-worker /var/lib/hookgate/parking
-does chown -R hookgate: /var/lib/hookgate/parking
+# --- Moving the worker's sections, as in docs/operations/upgrading.md.
 does chown root:hookgate /etc/hookgate/{hookgate.toml,app.key}
 does chmod 0640 /etc/hookgate/{hookgate.toml,app.key}
 sed -i '/^\[queue\.listen\]/,/^access_keys/d' /etc/hookgate/hookgate.toml
-cat >>/etc/hookgate/hookgate.toml <<TOML
-[parking]
-path = "/var/lib/hookgate/parking"
-[destinations.app]
+cat /etc/hookgate/worker.toml - >>/etc/hookgate/hookgate.toml <<TOML
+[destinations.mailer]
 url = "$application"
 secrets = ["file:app.key"]
 allow_private = true
 [[routes]]
-to = ["app"]
+to = ["mailer"]
 TOML
 does gateway check
 does systemctl restart hookgate
-is "active inactive"
-does is_parked gateway
+within received 1
+does is_parked
 does gateway parked retry --wait --all
-within received 2
+within received 3
 does dpkg --purge hookgate
 [ ! -e /etc/hookgate ] && [ -s /var/lib/hookgate/parking/parking.redb ] || wrong "a purge left the configuration, or deleted the data"
-ok "after the move to one service, the event that hookgate-worker parked is replayed"
+ok "with the worker's sections, the service delivers the waiting event, and retries those that hookgate-worker parked"
 
 # --- The archive, installed system-wide.
 hash -r

@@ -23,6 +23,7 @@ echo '127.0.0.1 localhost' >"$machine/etc/hosts"
 install -m 0644 "$1" "$machine/opt/hookgate.deb"
 install -m 0644 "$2" "$machine/opt/hookgate.tar.gz"
 install -m 0755 "$here/inside.sh" "$machine/opt"
+cp -r "$here/../../tests/compatibility/2cf7a97/file/parking" "$machine/opt"
 cat >"$machine/etc/systemd/system/inside.service" <<'UNIT'
 [Unit]
 Requires=multi-user.target

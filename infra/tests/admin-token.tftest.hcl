@@ -43,7 +43,8 @@ run "settings" {
   }
 
   variables {
-    settings = { admin = { token = "env:TOKEN" } }
+    settings = { admin = { token = "env:TOKEN" }, reload = { watch = "5s" } }
+    worker   = { destinations = ["mail"], databases = ["shop"], proxy_ports = [], kafka_ports = [], has_database_egress = true }
   }
 
   assert {
@@ -105,5 +106,10 @@ run "the_worker_the_relay_and_their_collectors_receive_the_token" {
       yamldecode(containers[1].environment[0].value).receivers.prometheus.config.scrape_configs[0].authorization == { credentials = "$${env:HOOKGATE_ADMIN_TOKEN}" }
     ])
     error_message = "${aws_ecs_task_definition.this.container_definitions}\n${aws_ecs_task_definition.relay[0].container_definitions}"
+  }
+
+  assert {
+    condition     = strcontains(output.relay_toml, "[reload]\nwatch = \"5s\"\n") && !strcontains(output.toml, "[reload]")
+    error_message = "Only the relay's configuration can have [reload]."
   }
 }

@@ -54,21 +54,17 @@ HookgateHistoryBehind:
   minute: 8
   labels: { job: a }
   firing:
-    hookgate_history_behind{job="a"}: 0+0x60
-    hookgate_worker_history_behind{job="a"}: 1+0x60
+    hookgate_history_behind{job="a"}: 1+0x60
   quiet:
     hookgate_history_behind{job="a"}: 0+0x60
-    hookgate_worker_history_behind{job="a"}: 0+0x60
 
 HookgateTraceExportFailing:
   minute: 18
   labels: { job: a }
   firing:
-    hookgate_trace_export_failures_total{job="a"}: 0+0x60
-    hookgate_worker_trace_export_failures_total{job="a"}: 0+1x60
+    hookgate_trace_export_failures_total{job="a"}: 0+1x60
   quiet:
     hookgate_trace_export_failures_total{job="a"}: 0+0x60
-    hookgate_worker_trace_export_failures_total{job="a"}: 0+0x60
 
 HookgateControlStoreUnreachable:
   minute: 6

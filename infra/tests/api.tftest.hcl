@@ -28,7 +28,7 @@ variables {
   }
 
   worker = {
-    image        = "registry.example/hookgate-worker:1.0.0"
+    image        = "registry.example/relay:1.0.0"
     destinations = { shop = { url = "https://shop.example.com", secrets = ["SHOP_SECRET"] } }
     routes       = [{ tenant = "acme", to = ["shop"] }]
   }
@@ -209,15 +209,39 @@ run "an_api_that_is_open_to_every_address_is_rejected" {
   expect_failures = [var.api]
 }
 
-run "a_worker_without_an_image_needs_the_api" {
-  command = plan
+run "a_worker_without_an_image_may_pull_that_of_the_gateways" {
+  command = apply
+
+  variables {
+    api                  = null
+    worker               = { routes = [{ to = [] }] }
+    configuration_object = { bucket = "settings" }
+  }
+
+  assert {
+    condition     = strcontains(output.worker_execution_policy, "111111111111:repository/hookgate\"")
+    error_message = output.worker_execution_policy
+  }
+
+  # Only the gateways' configuration is in S3.
+  assert {
+    condition     = join(" ", jsondecode(output.check_tasks.worker).overrides.containerOverrides[0].command) == "check --live --role worker --config env:HOOKGATE_CONFIG"
+    error_message = output.check_tasks.worker
+  }
+}
+
+run "a_worker_with_an_image_may_pull_only_that_one" {
+  command = apply
 
   variables {
     api    = null
-    worker = { routes = [{ to = [] }] }
+    worker = { image = "111111111111.dkr.ecr.eu-central-1.amazonaws.com/other:1.0.0", routes = [{ to = [] }] }
   }
 
-  expect_failures = [var.worker]
+  assert {
+    condition     = flatten(regexall("repository/([a-z]+)", output.worker_execution_policy)) == ["other"]
+    error_message = output.worker_execution_policy
+  }
 }
 
 run "a_key_in_place_of_its_name_is_rejected" {
@@ -368,7 +392,7 @@ run "workers_run_the_gateways_image_and_the_relay_keeps_its_own" {
 
   variables {
     history         = { toml = "", secret_arns = {}, task_statements = [], security_group_id = "sg-history" }
-    image           = "registry.example/hookgate-worker:1.0.0"
+    image           = "registry.example/relay:1.0.0"
     log_group_names = { worker = "worker", metrics = "metrics" }
     databases       = { shop = { url = "HISTORY_URL" } }
     database_egress = [{ security_group_id = "sg-shop" }]
@@ -386,7 +410,7 @@ run "workers_run_the_gateways_image_and_the_relay_keeps_its_own" {
       [for container in [jsondecode(task.container_definitions)[0]] : "${container.image} ${join(" ", container.command)} ${join(" ", container.secrets[*].name)}"][0]
       ] == [
       "registry.example/hookgate:1.0.0 --log-format json serve --role worker --config env:HOOKGATE_CONFIG KEY_1",
-      "registry.example/hookgate-worker:1.0.0 relay --config env:WORKER_CONFIG HISTORY_URL",
+      "registry.example/relay:1.0.0 --log-format json relay --config env:HOOKGATE_CONFIG HISTORY_URL",
     ]
     error_message = aws_ecs_task_definition.this.container_definitions
   }
@@ -412,7 +436,6 @@ run "workers_with_the_api_run_transforms" {
 
   variables {
     worker = {
-      image        = "registry.example/hookgate-worker:1.0.0"
       destinations = { shop = { url = "https://shop.example.com", transform = "redact", transform_options = { fields = ["email"] } } }
       routes       = [{ type = "hookgate.*", to = ["shop"] }]
     }
@@ -420,7 +443,7 @@ run "workers_with_the_api_run_transforms" {
 
   assert {
     condition     = strcontains(module.configuration.toml, "transform = \"redact\"\ntransform_options.fields = [\"email\"]\n") && !strcontains(module.worker[0].parked_toml, "transform")
-    error_message = "Only the shared configuration may have the transform, because `hookgate-worker` rejects it."
+    error_message = "Only the shared configuration needs the transform."
   }
 
   assert {
@@ -440,7 +463,6 @@ run "gateways_without_the_api_use_the_parking_table_to_report_rejections" {
   variables {
     api = null
     worker = {
-      image        = "registry.example/hookgate-worker:1.0.0"
       destinations = { shop = { url = "https://shop.example.com" } }
       routes       = [{ type = "hookgate.*", to = ["shop"] }]
     }
@@ -464,7 +486,6 @@ run "expect_every_lets_the_gateways_write_to_the_parking_table_without_a_route" 
     api     = null
     tenants = { acme = { github = { plugin = "github", secrets = { secret = ["GITHUB_WEBHOOK_SECRET"] }, expect_every = "6h" } } }
     worker = {
-      image        = "registry.example/hookgate-worker:1.0.0"
       destinations = { shop = { url = "https://shop.example.com" } }
       routes       = [{ to = ["shop"] }]
     }
@@ -488,7 +509,6 @@ run "expect_every_in_settings_gives_the_same_access" {
     api      = null
     settings = { tenants = { acme = { sources = { other = { plugin = "github", secrets = { secret = ["env:GITHUB_WEBHOOK_SECRET"] }, expect_every = "6h" } } } } }
     worker = {
-      image        = "registry.example/hookgate-worker:1.0.0"
       destinations = { shop = { url = "https://shop.example.com" } }
       routes       = [{ to = ["shop"] }]
     }
@@ -506,7 +526,6 @@ run "other_notifications_give_the_gateways_no_access" {
   variables {
     api = null
     worker = {
-      image        = "registry.example/hookgate-worker:1.0.0"
       destinations = { shop = { url = "https://shop.example.com" } }
       routes       = [{ type = "hookgate.destination.*", to = ["shop"] }]
     }

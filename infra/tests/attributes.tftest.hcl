@@ -15,7 +15,6 @@ variables {
   tenants                  = { acme = { github = { plugin = "github", secrets = { secret = ["GITHUB_WEBHOOK_SECRET"] } } } }
 
   worker = {
-    image        = "registry.example/hookgate-worker:1.0.0"
     destinations = { shop = { url = "https://shop.example.com" } }
     routes       = [{ to = ["shop"] }]
   }
@@ -31,7 +30,6 @@ run "unknown_attributes_cause_a_warning" {
     tracing       = { egress = [{ cidrs = ["10.0.0.0/24"], prot = 4317 }] }
 
     worker = {
-      image  = "registry.example/hookgate-worker:1.0.0"
       queue  = null
       routes = [{ to = ["shop"], sorce = "github" }]
 
@@ -152,7 +150,6 @@ run "the_attributes_reach_the_configuration" {
     }
 
     worker = {
-      image        = "registry.example/hookgate-worker:1.0.0"
       destinations = { log = { wrap_cloudevents = true, connect_timeout = "2s", kafka = { brokers = ["kafka.example.com:443"], topic = "log" } } }
       routes       = [{ to = ["log"] }]
     }

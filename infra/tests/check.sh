@@ -71,7 +71,7 @@ finds() { ! scan --directory "$bad" --framework terraform; }
 step "policies: the scanner reports an unencrypted queue" finds
 
 step "the READMEs' tables of variables and outputs are up to date" "$python" infra/tests/docs.py
-step "the names of metrics, alarms, actions and configuration keys match the programs" "$python" infra/tests/names.py
+step "the names of metrics, alarms, actions and configuration keys match the program" "$python" infra/tests/names.py
 step "the Prometheus alerts pass their tests, and the Grafana dashboard's queries parse" \
     env PATH="$target/promtool/usr/bin:$PATH" "$python" infra/tests/monitoring.py
 step "the Kubernetes manifests match the Kubernetes schemas" "$python" infra/tests/manifests.py

@@ -10,7 +10,7 @@ variables {
   task_subnet_ids = ["subnet-3", "subnet-4"]
   cluster_arn     = "arn:aws:ecs:eu-central-1:123456789012:cluster/hookgate"
   cluster_name    = "hookgate"
-  image           = "registry.example/hookgate-worker:1.0.0"
+  image           = "registry.example/hookgate:1.0.0"
   collector_image = "registry.example/collector:1.0.0"
   queue_url       = "https://sqs.eu-central-1.amazonaws.com/123456789012/hookgate-events.fifo"
   queue_arn       = "arn:aws:sqs:eu-central-1:123456789012:hookgate-events.fifo"
@@ -102,7 +102,7 @@ run "databases_and_merges_are_rendered_with_their_secrets_and_permissions" {
   assert {
     condition = (
       keys(output.migrate_tasks) == ["worker"] && output.relay_toml == null && length(aws_ecs_service.relay) == 0 &&
-      jsondecode(output.migrate_tasks.worker).overrides.containerOverrides == [{ name = "worker", command = ["migrate", "--config", "env:WORKER_CONFIG"] }] &&
+      jsondecode(output.migrate_tasks.worker).overrides.containerOverrides == [{ name = "worker", command = ["migrate", "--config", "env:HOOKGATE_CONFIG"] }] &&
       jsondecode(output.migrate_tasks.worker).networkConfiguration.awsvpcConfiguration.securityGroups == [output.security_group_id]
     )
     error_message = jsonencode(output.migrate_tasks)
@@ -191,12 +191,13 @@ run "the_relay_has_its_own_configuration_secrets_role_and_alarms" {
     condition = (
       jsondecode(aws_ecs_task_definition.this.container_definitions)[0].secrets[*].name == ["DATABASE_URL"] &&
       jsondecode(aws_ecs_task_definition.relay[0].container_definitions)[0].secrets[*].name == ["MAIL_SECRET", "OTHER_URL"] &&
-      jsondecode(aws_ecs_task_definition.relay[0].container_definitions)[0].command == ["relay", "--config", "env:WORKER_CONFIG"] &&
+      jsondecode(aws_ecs_task_definition.relay[0].container_definitions)[0].command == ["--log-format", "json", "relay", "--config", "env:HOOKGATE_CONFIG"] &&
       jsondecode(aws_ecs_task_definition.relay[0].container_definitions)[0].environment[0].value == output.relay_toml &&
       jsondecode(aws_ecs_task_definition.relay[0].container_definitions)[0].readonlyRootFilesystem &&
       strcontains(jsondecode(aws_ecs_task_definition.relay[0].container_definitions)[1].environment[0].value, "hookgate_worker_outbox_parked") &&
       strcontains(output.execution_policy, "log-stream:relay/*") && aws_ecs_service.relay[0].desired_count == 3 &&
-      keys(output.migrate_tasks) == ["relay", "worker"]
+      keys(output.migrate_tasks) == ["relay", "worker"] &&
+      jsondecode(output.migrate_tasks.relay).overrides.containerOverrides == [{ name = "relay", command = ["migrate", "--config", "env:HOOKGATE_CONFIG"] }]
     )
     error_message = aws_ecs_task_definition.relay[0].container_definitions
   }

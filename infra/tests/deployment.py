@@ -10,6 +10,7 @@ from pathlib import Path
 import yaml
 
 CLUSTER, SERVICE = "hookgate", "hookgate-worker"
+TOKEN_FILE = "admin-listener.key"
 FREE_PORTS = Path(__file__).resolve().parents[2] / "scripts/free_ports.py"
 
 
@@ -60,6 +61,9 @@ class Service:
         for secret in self.container["secrets"]:
             self.environment[secret["name"]] = aws.secret(secret["valueFrom"])
         self.program, self.count, self.log = program, service["desiredCount"], log
+        # Imitates a task's read-only working directory: the admin token cannot be created, and `stop` allows no other file.
+        self.root = Path("root")
+        (self.root / TOKEN_FILE).mkdir(parents=True)
         self.tasks = {}
         # The counters of tasks that have stopped.
         self.counted = collections.Counter()
@@ -70,9 +74,9 @@ class Service:
             address = f"127.0.0.1:{int(subprocess.check_output([FREE_PORTS, '1']))}"
             environment = {name: value.replace(scraped, address) for name, value in self.environment.items()}
             self.tasks[address] = subprocess.Popen(
-                [self.program, *self.container["command"]], env=environment, stdout=subprocess.DEVNULL, stderr=self.log
+                [self.program, *self.container["command"]], cwd=self.root, env=environment, stdout=subprocess.DEVNULL, stderr=self.log
             )
-            health = [self.program, *self.container["healthCheck"]["command"][2:]]
+            health = [self.program, *(word.replace(scraped, address) for word in self.container["healthCheck"]["command"][2:])]
             until("a worker is healthy", lambda: subprocess.run(health, env=environment, capture_output=True).returncode == 0)
 
     def stop(self):
@@ -81,6 +85,7 @@ class Service:
             task.terminate()
         codes = [task.wait(self.container["stopTimeout"]) for task in self.tasks.values()]
         assert codes == [0] * self.count, f"the workers end with {codes}"
+        assert (files := [file.name for file in self.root.iterdir()]) == [TOKEN_FILE], f"a worker wrote files: {files}"
         self.tasks = {}
 
     def kill(self):

@@ -11,7 +11,7 @@ variables {
   task_subnet_ids = ["subnet-3", "subnet-4"]
   cluster_arn     = "arn:aws:ecs:eu-central-1:123456789012:cluster/hookgate"
   cluster_name    = "hookgate"
-  image           = "registry.example/hookgate-worker:1.0.0"
+  image           = "registry.example/hookgate:1.0.0"
   collector_image = "registry.example/collector:1.0.0"
   queue_url       = "https://sqs.eu-central-1.amazonaws.com/123456789012/hookgate-events.fifo"
   queue_arn       = "arn:aws:sqs:eu-central-1:123456789012:hookgate-events.fifo"
@@ -493,8 +493,8 @@ run "a_kafka_user_without_a_mechanism_is_rejected" {
   expect_failures = [var.destinations]
 }
 
-run "a_transform_without_the_api_is_rejected" {
-  command = plan
+run "a_transform_needs_no_api" {
+  command = apply
 
   module {
     source = "./modules/worker"
@@ -504,7 +504,10 @@ run "a_transform_without_the_api_is_rejected" {
     destinations = { billing = { url = "https://a.example.com", transform = "split" } }
   }
 
-  expect_failures = [var.destinations]
+  assert {
+    condition     = strcontains(output.toml, "transform = \"split\"\n")
+    error_message = output.toml
+  }
 }
 
 run "a_refetch_without_tls_is_rejected" {

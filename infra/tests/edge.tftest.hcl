@@ -157,7 +157,6 @@ run "both_roles_reach_the_collector_with_its_secret" {
     }
 
     worker = {
-      image        = "registry.example/hookgate-worker:1.0.0"
       destinations = { shop = { url = "https://shop.example" } }
       routes       = [{ to = ["shop"] }]
     }

@@ -23,7 +23,6 @@ run "a_database_and_a_relay_can_be_planned" {
     secret_arns = { DATABASE_URL = "arn:aws:secretsmanager:eu-central-1:123456789012:secret:url" }
 
     worker = {
-      image           = "registry.example/hookgate-worker:1.0.0"
       databases       = { shop = { url = "DATABASE_URL" } }
       database_egress = [{ security_group_id = "sg-1" }]
       destinations    = { wallets = { database = "shop" }, mail = { url = "https://mail.example.com" } }
@@ -45,7 +44,6 @@ run "too_many_secrets_for_the_workers_role_are_rejected" {
     secrets = merge({ TLS_CERTIFICATE = "", TLS_KEY = "", GITHUB_WEBHOOK_SECRET = "" }, { for number in range(45) : format("S%0150d", number) => "" })
 
     worker = {
-      image        = "registry.example/hookgate-worker:1.0.0"
       destinations = { billing = { url = "https://billing.example.com", secrets = [for number in range(45) : format("S%0150d", number)] } }
       routes       = [{ to = ["billing"] }]
     }

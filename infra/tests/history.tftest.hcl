@@ -1,4 +1,4 @@
-# Tests the history: its database, and what the gateways and workers receive. end-to-end.sh runs the programs with the
+# Tests the history: its database, and what the gateways and workers receive. end-to-end.sh runs both roles with the
 # same configuration, and plans.py checks the first plan with the real provider.
 
 mock_provider "aws" {
@@ -21,7 +21,6 @@ variables {
   }
 
   worker = {
-    image           = "registry.example/hookgate-worker:1.0.0"
     databases       = { shop = { url = "SHOP_URL" } }
     database_egress = [{ security_group_id = "sg-shop" }]
     destinations    = { wallets = { database = "shop" }, mail = { url = "https://mail.example.com" } }

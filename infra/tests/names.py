@@ -40,7 +40,7 @@ for file in (root / "crates/telemetry/src").glob("*.rs"):
         if not any(re.fullmatch(rf"hookgate_{name}(_seconds|_bytes)?(_total)?", listed) for listed in metrics):
             problems.append(f"docs/reference/metrics.md lacks `hookgate_{name}`: give it a series in `used` of crates/telemetry/src/tests.rs")
 
-# The worker's, from the code: the fields of `metrics!`, and the history's calls of `register`.
+# The worker's, from the code: the fields of `metrics!`.
 worker_telemetry = text("crates/engine/src/telemetry.rs")
 prefix = re.search(r'Registry::with_prefix\("(\w+)"\)', worker_telemetry).group(1)
 labels_of = {
@@ -50,11 +50,7 @@ labels_of = {
 metric_field = re.compile(r"^    (?:pub\S* )?(\w+): (Family<.*>|Counter|Gauge|Histogram)(?: = .*)?,$", re.M)
 declarations = text("crates/engine/src/telemetry/metrics.rs").split("\nmetrics! {")[1]
 declared = metric_field.findall(declarations)
-history_metrics = text("crates/interfaces/src/history/metrics.rs")
-types = dict(metric_field.findall(history_metrics))
-for name, unit, field in re.findall(r'\.register(?:_with_unit)?\(\s*"(\w+)",\s*"[^"]*",\s*(?:Unit::(\w+),\s*)?self\.(\w+)', history_metrics):
-    declared.append(("_".join(filter(None, [name, unit.lower()])), types[field]))
-if len(declared) != declarations.count("///") + len(re.findall(r"(?:to|registry)\.register", history_metrics)):
+if len(declared) != declarations.count("///"):
     sys.exit("the worker registers metrics that cannot be read\nhint: compare this script with the files that it reads")
 worker_metrics = {}
 for name, kind in declared:
@@ -62,8 +58,6 @@ for name, kind in declared:
     worker_metrics[name] = next((labels for of, labels in labels_of.items() if of in kind), set())
     if "Histogram" in kind:
         histograms.add(name)
-# Both programs register the metrics of crates/trace, each under its own prefix.
-worker_metrics |= {name.replace("hookgate", prefix, 1): labels for name, labels in metrics.items() if name.startswith("hookgate_trace_")}
 
 used = set()
 for file in (root / "infra").rglob("*.tf"):
@@ -176,7 +170,7 @@ for module in ["infra", "infra/modules/configuration"]:
         if variable != "settings" and text(f"{module}/inputs.tf").count(f"= var.{variable}\n") != 2:
             problems.append(f"{module}/inputs.tf does not both convert and check `{variable}`")
 
-# Keys of worker.toml, from the structs that it is read into.
+# The worker's keys, from the structs that they are read into.
 def keys_of(struct, file):
     schema = "".join(text(f"crates/schema/src/{name}.rs") for name in ["destination", "merge", "route"])
     body = re.search(rf"struct {struct} \{{\n(.*?)^ *\}}", text(file) + schema, re.M | re.S).group(1)
@@ -190,18 +184,19 @@ for variable, excluded in [("limits", set()), ("tenant_limits", {"scope"})]:
 
 shapes = "crates/worker/src/config/file.rs"
 worker_keys = {
-    "queue": keys_of("Queue", shapes),
+    "queue": reference["queue"],
+    "queue.sqs": reference["queue.sqs"],
+    "aws": reference["aws"],
+    "limits": reference["limits"],
+    "worker": keys_of("WorkerTable", shapes),
     "retry": keys_of("Retry", shapes),
     "parking": keys_of("Parking", shapes),
-    "admin": keys_of("Admin", shapes),
-    "limits": keys_of("WorkerLimits", shapes),
     # `secret_url` is the module's own key: it names the secret that `url` refers to.
     "destinations": keys_of("Destination", shapes) | {"secret_url"},
     # `sslrootcert` is the module's own key: it names the secret that the database's URL refers to.
     "databases": keys_of("Database", shapes) | {"sslrootcert"},
     "routes": keys_of("Route", shapes) | {"sources", "types"},
 }
-same("modules/worker: sections", set(re.findall(r'"(\w+)"', re.search(r"order = \[(.*?)\]", text("infra/modules/worker/configuration.tf")).group(1))), keys_of("File", shapes), shapes)
 worker_variables = text("infra/modules/worker/variables.tf")
 for section in ["destinations", "databases", "routes"]:
     if fields(section, worker_variables) != worker_keys[section]:
@@ -213,22 +208,23 @@ for file in ["infra/modules/worker/variables.tf", "infra/modules/inputs/variable
     odd = merge_keys ^ set(re.findall(r"(\w+) = ", re.search(r"^ +merge += (.*)", text(file), re.M)[1]))
     if odd:
         problems.append(f"{file}: the keys of `merge` are not those of the code: {sorted(odd)}")
-same("[outbox]", keys_of("Outbox", shapes), fields("relay", worker_variables), "`relay` in modules/worker")
-for section in ["queue", "retry"]:
-    same(f"modules/worker {section}", fields(section, worker_variables), worker_keys[section], shapes)
+same("[outbox]", keys_of("Outbox", "crates/worker/src/config/relay/file.rs"), fields("relay", worker_variables), "`relay` in modules/worker")
+for variable, section in [("queue", "worker"), ("retry", "retry")]:
+    same(f"modules/worker {variable}", fields(variable, worker_variables), worker_keys[section], shapes)
 written = re.search(r"  sections = \{\n(.*?)\n  \}\n", text("infra/modules/worker/configuration.tf"), re.S).group(1)
-for section, body in re.findall(r"^    (\w+) = (.*?)(?=^    \w+ = |\Z)", written, re.M | re.S):
-    same(f"modules/worker [{section}]", set(re.findall(r"[{(\n]\s*(\w+)\s+= ", body)), worker_keys[section], shapes)
+for section, body in re.findall(r'^    "?([\w.]+)"? += (.*)', written, re.M):
+    same("modules/worker: sections", {section}, set(worker_keys), "hookgate.toml")
+    same(f"modules/worker [{section}]", set(re.findall(r"(\w+) = ", body)), worker_keys.get(section, set()), "hookgate.toml")
 for field in ["destinations", "databases", "relay", "routes", "queue", "retry", "thresholds"]:
     if fields(field, worker_variables) != within("worker", field, variables):
         problems.append(f"modules/inputs: `worker.{field}` has other fields than in modules/worker")
-# The variable that says what is logged.
 worker_crates = ["delivery", "destinations", "engine", "parking", "postgres", "worker", "worker-aws"]
 sources_of_worker = [file for crate in worker_crates for file in (root / "crates" / crate).rglob("*.rs") if "tests" not in file.parts and file.stem != "tests"]
 # The statements for sending to a queue are in brokers.tf, and are compared below.
 worker_code = "".join(file.read_text() for file in sources_of_worker if not file.match("destinations/src/sqs.rs"))
-log_variable = re.search(r'variables: \["(.*?)"', worker_code)
-if not log_variable or f'name = "{log_variable[1]}"' not in text("infra/modules/worker/main.tf"):
+# The variables that set the log filter.
+log_variables = re.findall(r'"(\w+)"', re.search(r"const VARIABLES.*", text("crates/process/src/log/directives.rs"))[0])
+if not any(f'name = "{name}"' in text("infra/modules/worker/main.tf") for name in log_variables):
     problems.append("modules/worker/main.tf: the worker reads what it logs from another variable")
 
 # Actions: each has its call in the code.

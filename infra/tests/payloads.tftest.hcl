@@ -17,7 +17,6 @@ variables {
   payloads                 = { bucket = "hookgate-bodies" }
 
   worker = {
-    image        = "registry.example/hookgate-worker:1.0.0"
     destinations = { shop = { url = "https://shop.example.com" } }
     routes       = [{ to = ["shop"] }]
   }

@@ -28,11 +28,7 @@ endpoint, work = sys.argv[1], Path(sys.argv[2])
 
 
 def terraform(*arguments, fails=False):
-    environment = os.environ | {
-        "AWS_ENDPOINT_URL": endpoint,
-        "TF_DATA_DIR": ".terraform",
-        "TF_VAR_worker_image": "registry.example/hookgate-worker:1.0.0",
-    }
+    environment = os.environ | {"AWS_ENDPOINT_URL": endpoint, "TF_DATA_DIR": ".terraform"}
     ran = subprocess.run(["terraform", *arguments], cwd=work, env=environment, capture_output=True, text=True)
     assert bool(ran.returncode) == fails, ran.stdout + ran.stderr
     return ran.stdout
@@ -176,7 +172,6 @@ plan = Plan("complete", arguments="""
     server          = { idle_timeout = "20s" }
     tenants         = { acme = { walmart = { plugin = "walmart", secrets = { secret = ["GITEA_SECRET"] } } } }
     worker = {
-      image        = var.worker_image
       egress_cidrs = ["10.0.0.0/16"]
       destinations = { shop = { url = "https://shop.example" } }
       routes       = [{ to = ["shop"] }]
@@ -254,7 +249,6 @@ print("a reference outside the paths is refused, and so are malformed references
 # The queues' URLs are unknown in a first plan, so the check must not depend on them.
 Plan("minimal", fails=True, arguments="""
     worker = {
-      image        = "registry.example/hookgate-worker:1.0.0"
       destinations = { shop = { url = "https://shop.example" } }
       routes       = [for n in range(1000) : { source = "source-${n}", type = "a-type-of-some-length", to = ["shop"] }]
     }
@@ -299,7 +293,6 @@ Plan("minimal", fails=True, arguments='history = { rds = { ca_bundle = "eu-centr
 Plan("minimal", fails=True, arguments="""
     history = { database = { url = "GITHUB_WEBHOOK_SECRET", cidrs = ["10.0.4.0/24"] } }
     worker = {
-      image           = "registry.example/hookgate-worker:1.0.0"
       databases       = { history = { url = "GITHUB_WEBHOOK_SECRET" } }
       database_egress = [{ cidrs = ["10.0.4.0/24"] }]
       destinations    = { shop = { database = "history" } }

@@ -1,4 +1,4 @@
-"""Compares the names in the queries of infra/monitoring with the programs' metrics.
+"""Compares the names in the queries of infra/monitoring with the program's metrics.
 
 `make lint` runs this through names.py, so it uses only the standard library.
 """
@@ -53,7 +53,7 @@ def problems(metrics, histograms, values):
                     yield f"infra/monitoring: `{value}` is not a value of the label `{label}`"
         for name in sorted(names):
             if name not in series:
-                yield f"infra/monitoring: no program exports `{name}`"
+                yield f"infra/monitoring: the program does not export `{name}`"
                 continue
             for label in sorted(labels - series[name] - TARGET_LABELS):
                 yield f"infra/monitoring: `{name}` has no label `{label}`"

@@ -73,7 +73,6 @@ def create_inputs():
         "public_subnet_ids": subnets[:2],
         "private_subnet_ids": subnets[2:],
         "image": "registry.example/hookgate:1.0.0",
-        "worker_image": "registry.example/hookgate-worker:1.0.0",
         "repository_arns": [f"arn:aws:ecr:{REGION}:{ACCOUNT}:repository/hookgate"],
         "certificate_arn": f"arn:aws:acm:{REGION}:{ACCOUNT}:certificate/11111111-2222-3333-4444-555555555555",
         "access_log_bucket": "access-logs",

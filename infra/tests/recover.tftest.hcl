@@ -19,7 +19,6 @@ variables {
   }
 
   worker = {
-    image        = "registry.example/hookgate-worker:1.0.0"
     destinations = { shop = { url = "https://shop.example.com" } }
     routes       = [{ to = ["shop"] }]
   }

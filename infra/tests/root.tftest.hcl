@@ -145,7 +145,6 @@ run "a_worker_works_on_the_queue_with_its_own_secret_and_table" {
     secrets = { TLS_CERTIFICATE = "", TLS_KEY = "", GITHUB_WEBHOOK_SECRET = "", BILLING_SIGNING_SECRET = "" }
 
     worker = {
-      image        = "registry.example/hookgate-worker:1.0.0"
       destinations = { billing = { url = "https://billing.example.com/events", secrets = ["BILLING_SIGNING_SECRET"] } }
       routes       = [{ to = ["billing"] }]
     }
@@ -329,7 +328,6 @@ run "the_workers_http_settings_and_max_age_are_passed_on" {
     secrets           = { TLS_CERTIFICATE = "", TLS_KEY = "", GITHUB_WEBHOOK_SECRET = "", PASSWORD = "" }
 
     worker = {
-      image        = "registry.example/hookgate-worker:1.0.0"
       destinations = { shop = { url = "https://shop.example", basic_auth = { user = "ann", password = "PASSWORD" }, proxy = "http://proxy.internal:3128" } }
       routes       = [{ to = ["shop"] }]
       retry        = { max_age = "85h" }
@@ -348,7 +346,6 @@ run "a_max_age_as_long_as_the_retention_is_only_a_warning" {
 
   variables {
     worker = {
-      image        = "registry.example/hookgate-worker:1.0.0"
       destinations = { shop = { url = "https://shop.example" } }
       routes       = [{ to = ["shop"] }]
       retry        = { max_age = "14days" }
@@ -365,7 +362,6 @@ run "too_few_receives_for_max_age_are_only_a_warning" {
     max_receive_count = 17
 
     worker = {
-      image        = "registry.example/hookgate-worker:1.0.0"
       destinations = { shop = { url = "https://shop.example" } }
       routes       = [{ to = ["shop"] }]
       retry        = { max_age = "85h" }
@@ -382,7 +378,6 @@ run "a_retention_below_the_default_max_age_is_only_a_warning" {
     retention_seconds = 86400
 
     worker = {
-      image        = "registry.example/hookgate-worker:1.0.0"
       destinations = { shop = { url = "https://shop.example" } }
       routes       = [{ to = ["shop"] }]
     }
@@ -398,7 +393,6 @@ run "too_few_receives_for_the_default_max_age_are_only_a_warning" {
     max_receive_count = 15
 
     worker = {
-      image        = "registry.example/hookgate-worker:1.0.0"
       destinations = { shop = { url = "https://shop.example" } }
       routes       = [{ to = ["shop"] }]
     }

@@ -61,7 +61,7 @@ class Order(http.server.BaseHTTPRequestHandler):
 
 
 class Runbook:
-    """A shell in which each program has the rights that the runbook names for it."""
+    """A shell in which each command has the rights that the runbook names for it."""
 
     def __init__(self):
         text = (Path(__file__).resolve().parents[2] / "docs/operations/runbook.md").read_text().replace("\\\n", "")
@@ -82,14 +82,13 @@ class Runbook:
         exported = self.start("history_variables", then="env -0", **rights["history"]).communicate()[0]
         exported = dict(variable.split("=", 1) for variable in exported.split("\0") if variable.startswith("HOOKGATE_HISTORY_"))
 
-        def run(program, role):
+        def run(role):
             variables = map("=".join, (rights[role] | exported).items())
-            return shlex.join(["timeout", "60", "env", "-i", "USER=ann", *variables, f"{target}/debug/{program}"]) + ' "$@"'
+            return shlex.join(["timeout", "60", "env", "-i", "USER=ann", *variables, f"{target}/debug/hookgate"]) + ' "$@"'
 
         roles = {"claims": "claims", "parked|destinations": "worker", "*": "history"}
-        cases = " ".join(f'{commands}) {run("hookgate", role)};;' for commands, role in roles.items())
+        cases = " ".join(f'{commands}) {run(role)};;' for commands, role in roles.items())
         self.functions += f'hookgate() {{ case "$1" in {cases} esac; }}\n'
-        self.functions += f'hookgate-worker() {{ {run("hookgate-worker", "worker")}; }}\n'
 
     @staticmethod
     def rights(role, *policies):
@@ -159,6 +158,12 @@ def until_counted():
     return effects
 
 
+def with_parked_configuration(command):
+    """Runs a command with the output `worker_parked_configuration` in place of the runbook's file."""
+    Path("parked.toml").write_text(output("worker_parked_configuration"))
+    return subprocess.check_output(["bash", "-ec", f"{book.functions}hookgate {command} --config parked.toml"], text=True)
+
+
 def a_key_is_parked():
     shop.answer = lambda event: 422 if event["id"] in ("ann-1", "ann-3") else 204
     ann, bob = orders("ann", 5), orders("bob", 3)
@@ -167,8 +172,7 @@ def a_key_is_parked():
     alarms.expect(*PARKED)
     key = "acme.orders.ann"
     assert key in book.type("parked list")
-    released = "terraform output -raw worker_parked_configuration > released.toml; hookgate-worker parked list --config released.toml"
-    assert key in subprocess.check_output(["bash", "-ec", book.functions + released], text=True)
+    assert key in with_parked_configuration("parked list")
     assert "422 Unprocessable" in book.type('show --key "$KEY"\n', KEY=key)
     shop.answer = lambda event: 422 if event["id"] == "ann-3" else 204
     book.type("parked retry", code=1, KEY=key)
@@ -200,6 +204,12 @@ def a_destination_is_paused():
     until_paused()
     until_backlog(3)
     book.type("resume", NAME="shop")
+    shop.expect("eve", eve)
+    with_parked_configuration("destinations pause shop")
+    until_paused()
+    eve += orders("eve", 1, first=3)
+    until_backlog(1)
+    with_parked_configuration("destinations resume shop")
     shop.expect("eve", eve)
     return "a pause outlasts a restart, and then events drain in order"
 
@@ -331,7 +341,7 @@ def replaying_from_the_history():
 def the_password_of_the_history_is_rotated():
     # By default the workers would take up to a minute.
     workers.stop()
-    workers.environment["WORKER_CONFIG"] += '\n[aws]\nsecret_refresh = "1s"\n'
+    workers.environment["HOOKGATE_CONFIG"] = workers.environment["HOOKGATE_CONFIG"].replace("[aws]\n", '[aws]\nsecret_refresh = "1s"\n')
     workers.start()
     password = secrets.token_hex(16)
     disconnect = "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE usename = 'hookgate'"
@@ -348,8 +358,8 @@ def the_password_of_the_history_is_rotated():
     book.title = "Suspected loss"
     timeline = re.compile(r" received .* delivered +shop +204", re.S)
     until("the history has the event", lambda: timeline.search(book.type("history show", ID="joe-0")))
-    assert gateway_metric("hookgate_history_lost_total") == sum(workers.values("hookgate_worker_history_lost_total")) == 0
-    return "delivery continues, the alarm fires, and both programs fetch the new password and lose no record"
+    assert gateway_metric("hookgate_history_lost_total") == sum(workers.values("hookgate_history_lost_total")) == 0
+    return "delivery continues, the alarm fires, and gateway and workers fetch the new password and lose no record"
 
 
 def payload_bucket():
@@ -405,14 +415,17 @@ def events_are_spilled():
 
 
 def the_role_has_no_other_rights():
-    check = [workers.program, "check", *workers.container["command"][1:]]
+    check = [workers.program, "check", "--role", "worker", "--config", "env:HOOKGATE_CONFIG"]
     checked = subprocess.run(check, env=workers.environment, text=True, capture_output=True)
-    assert (checked.stdout, checked.stderr) == ("ok\n", ""), checked
+    assert (checked.stdout, checked.stderr) == ("no problems in env:HOOKGATE_CONFIG\n", ""), checked
+    for command in json.loads(output("worker_migrate_task"))["overrides"]["containerOverrides"][0]["command"], [*check[1:], "--live"]:
+        ran = subprocess.run([workers.program, *command], cwd=workers.root, env=workers.environment, text=True, capture_output=True)
+        assert ran.returncode == 0, ran
     existing = {name: os.environ[name] for name in ["HISTORY_URL", "HISTORY_PASSWORD", "HISTORY_CA"]}
-    before, after = workers.environment["WORKER_CONFIG"].split(output("history_toml"))
-    existing["WORKER_CONFIG"] = before + output("history_existing_toml") + after
+    before, after = workers.environment["HOOKGATE_CONFIG"].split(output("history_toml"))
+    existing["HOOKGATE_CONFIG"] = before + output("history_existing_toml") + after
     checked = subprocess.run(check, env=workers.environment | existing, text=True, capture_output=True)
-    assert (checked.stdout, checked.stderr) == ("ok\n", ""), checked
+    assert (checked.stdout, checked.stderr) == ("no problems in env:HOOKGATE_CONFIG\n", ""), checked
     secret = [workers.credentials[name] for name in ["AccessKeyId", "SecretAccessKey", "SessionToken"]]
     credentials = dict(zip(["aws_access_key_id", "aws_secret_access_key", "aws_session_token"], secret))
     sqs, dynamodb, url = aws.client("sqs", **credentials), aws.client("dynamodb", **credentials), output("queue_url")
@@ -431,7 +444,7 @@ def the_role_has_no_other_rights():
             assert "AccessDenied" in error.response["Error"]["Code"], error
         else:
             raise AssertionError(f"the worker's role may {call.__name__}")
-    return "check is clean with either kind of history database; it may not send, purge, delete its table, read claims or change the gateways' objects"
+    return "it can migrate, and check is clean with either kind of history database; it may not send, purge, delete its table, read claims or change the gateways' objects"
 
 
 def the_table_refuses_the_workers():
@@ -451,7 +464,7 @@ del os.environ["HOOKGATE_HISTORY_CA_BUNDLE"]
 os.environ["TF_CLI_ARGS_output"] = f"-state={shlex.quote(state)}"
 aws, shop, log = StandIn(endpoint), Shop(), Path("workers.log")
 book = Runbook()
-workers = Service(aws, f"{target}/debug/hookgate-worker", f"http://127.0.0.1:{shop.server_port}", log.open("a"))
+workers = Service(aws, f"{target}/debug/hookgate", f"http://127.0.0.1:{shop.server_port}", log.open("a"))
 alarms = Alarms(json.loads(Path(state).read_text()), workers)
 try:
     book.type("hookgate.toml")
@@ -474,6 +487,7 @@ try:
     print(f"The history's password is rotated: {the_password_of_the_history_is_rotated()}", flush=True)
     print(f"Large events: {a_large_event_is_parked()}", flush=True)
     print(f"Events are spilled: {events_are_spilled()}", flush=True)
+    assert all("level" in json.loads(line) for line in log.read_text().splitlines()), "the log is not JSON"
     assert "AccessDenied" not in log.read_text(), "the role lacks a right that a worker asked for"
     print(f"The table refuses the workers: {the_table_refuses_the_workers()}")
     workers.stop()

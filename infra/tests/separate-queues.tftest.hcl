@@ -35,7 +35,6 @@ variables {
   }
 
   worker = {
-    image        = "registry.example/hookgate-worker:1.0.0"
     destinations = { billing = { url = "https://billing.example.com" } }
     routes       = [{ to = ["billing"] }]
   }
@@ -134,7 +133,7 @@ run "a_separate_queue_is_configured_permitted_and_monitored" {
   }
 
   assert {
-    condition     = strcontains(output.worker_configuration, "[queue.separate.bulk]\nurl = \"${output.separate_queues.bulk.url}\"\ndead_letters = \"${output.separate_queues.bulk.dead_letter_url}\"\n")
+    condition     = strcontains(output.worker_configuration, "[queue.sqs.separate.bulk]\nurl = \"${output.separate_queues.bulk.url}\"\ndead_letters = \"${output.separate_queues.bulk.dead_letter_url}\"\n")
     error_message = output.worker_configuration
   }
 

@@ -27,7 +27,7 @@ run "with_the_api_every_key_is_rendered_or_has_a_hint" {
   }
 
   assert {
-    condition     = length(output.gateway.entries) + length(output.problems) == length(local.given)
+    condition     = length(concat(output.gateway.entries, [for entry in output.worker.entries : entry if entry.role == "relay"])) + length(output.problems) == length(local.given)
     error_message = "Each key must be either rendered or rejected with a hint."
   }
 }
@@ -58,7 +58,7 @@ run "without_the_api_every_key_is_rendered_or_has_a_hint" {
   }
 
   assert {
-    condition     = length(concat(output.gateway.entries, [for entry in output.worker.entries : entry if entry.role == "worker"])) + length(output.problems) == length(local.given)
+    condition     = length(concat(output.gateway.entries, [for entry in output.worker.entries : entry if entry.role != "both"])) + length(output.problems) == length(local.given)
     error_message = "Each key must be either rendered or rejected with a hint."
   }
 }

@@ -15,7 +15,6 @@ variables {
   tenants                  = { acme = { github = { plugin = "github", secrets = { secret = ["GITHUB_WEBHOOK_SECRET"] } } } }
 
   worker = {
-    image        = "registry.example/hookgate-worker:1.0.0"
     destinations = { shop = { url = "https://shop.example.com" } }
     routes       = [{ to = ["shop"] }]
   }
@@ -30,6 +29,7 @@ variables {
     fetch   = { addresses = { "keys.example.com" = "10.0.0.1:443" } }
     worker  = { max_in_flight = 7 }
     horizon = { parking_age = "10days" }
+    reload  = { watch = "5s" }
     routes  = [{ type = "hookgate.source.*", to = ["audit"] }]
 
     destinations = { audit = { queue = "https://sqs.eu-central-1.amazonaws.com/123456789012/audit.fifo" } }
@@ -110,7 +110,7 @@ run "without_the_api_each_file_has_its_own_keys" {
   }
 
   assert {
-    condition     = !can(regex("2MiB|0{64}|destinations|horizon", output.configuration)) && !can(regex("sources|\\[worker\\]|\\[server\\]", output.worker_configuration))
+    condition     = !can(regex("2MiB|0{64}|destinations|horizon|reload", output.configuration)) && !can(regex("sources|watch|\\[server\\]", output.worker_configuration))
     error_message = "Replaced keys and the other role's keys must be absent."
   }
 
@@ -178,7 +178,7 @@ run "with_the_api_one_file_has_all_keys" {
   }
 
   assert {
-    condition     = can(regex("\\[worker\\]\n(.+\n)*max_in_flight = 7\n", output.configuration)) && output.worker_configuration == output.configuration
+    condition     = can(regex("\\[worker\\]\n(.+\n)*max_in_flight = 7\n", output.configuration)) && !strcontains(output.configuration, "[reload]") && output.worker_configuration == output.configuration
     error_message = output.configuration
   }
 

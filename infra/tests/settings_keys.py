@@ -41,18 +41,14 @@ COPIES = {
 # Both roles use these sections, although the reference lists them with the worker's.
 SHARED_SECTIONS = {"history", "parking", "payloads"}
 
-Key = TypedDict(
-    "Key",
-    {
-        "type": str,
-        # `gateway`, `worker` or `both`.
-        "role": NotRequired[str],
-        # The number of parts of the path that form the table's header. The rest is a dotted key.
-        "depth": NotRequired[int],
-        "secret": NotRequired[bool],
-        "only in worker.toml": NotRequired[bool],
-    },
-)
+
+class Key(TypedDict):
+    type: str
+    # `gateway`, `worker`, `both`, or `relay` for a key that hookgate.toml does not have.
+    role: NotRequired[str]
+    # The number of parts of the path that form the table's header. The rest is a dotted key.
+    depth: NotRequired[int]
+    secret: NotRequired[bool]
 
 
 def pattern_of(heading: str) -> str:
@@ -111,15 +107,16 @@ def read_keys(text: str, role: str) -> dict[str, Key]:
 
 def all_keys() -> dict[str, Key]:
     text = (ROOT / "docs/reference/configuration.md").read_text()
-    shared, worker_only = text.split("\n## Keys of `worker.toml` only\n")
+    shared, relay = text.split("\n## Keys of `relay.toml`\n")
     start = shared.index("\n## `[destinations.NAME]`\n")
     keys = read_keys(shared[:start], "gateway") | read_keys(shared[start:], "worker")
-    for path, key in read_keys(worker_only, "worker").items():
+    keys["limits.scope"]["role"] = "both"
+    # Workers use the same keys of `[admin]` and `[aws]` as a relay.
+    for path, key in read_keys(relay, "relay").items():
         if path in keys:
             keys[path]["role"] = "both"
         else:
             keys[path] = key
-            key["only in worker.toml"] = True
     for copy, original in COPIES.items():
         for path in [path for path in keys if path.startswith(f"{original}.")]:
             key = keys[copy + path.removeprefix(original)] = keys[path].copy()

@@ -11,7 +11,7 @@ variables {
   task_subnet_ids = ["subnet-3", "subnet-4"]
   cluster_arn     = "arn:aws:ecs:eu-central-1:123456789012:cluster/hookgate"
   cluster_name    = "hookgate"
-  image           = "registry.example/hookgate-worker:1.0.0"
+  image           = "registry.example/hookgate:1.0.0"
   collector_image = "registry.example/collector:1.0.0"
   queue_url       = "https://sqs.eu-central-1.amazonaws.com/123456789012/hookgate-events.fifo"
   queue_arn       = "arn:aws:sqs:eu-central-1:123456789012:hookgate-events.fifo"
@@ -54,12 +54,20 @@ run "the_configuration_is_what_the_worker_reads" {
   assert {
     condition     = output.toml == <<-TOML
       [queue]
+      kind = "sqs"
+
+      [queue.sqs]
+      url = "https://sqs.eu-central-1.amazonaws.com/123456789012/hookgate-events.fifo"
+
+      [aws]
+      region = "eu-central-1"
+
+      [worker]
+      admin_listen = "127.0.0.1:8090"
       dead_letters = "https://sqs.eu-central-1.amazonaws.com/123456789012/hookgate-events-dead.fifo"
       drain = "25s"
       max_bytes = "32MiB"
       max_in_flight = 50
-      region = "eu-central-1"
-      url = "https://sqs.eu-central-1.amazonaws.com/123456789012/hookgate-events.fifo"
       visibility = "2m"
 
       [retry]
@@ -70,9 +78,6 @@ run "the_configuration_is_what_the_worker_reads" {
       [parking]
       region = "eu-central-1"
       table = "hookgate-parking"
-
-      [admin]
-      listen = "127.0.0.1:8090"
 
       [destinations.billing]
       timeout = "10s"
@@ -125,9 +130,9 @@ run "a_task_is_unprivileged_read_only_and_checked" {
 
   assert {
     condition = (
-      jsondecode(aws_ecs_task_definition.this.container_definitions)[0].command == ["run", "--config", "env:WORKER_CONFIG"] &&
-      jsondecode(aws_ecs_task_definition.this.container_definitions)[0].healthCheck.command == ["CMD", "/hookgate-worker", "health", "--config", "env:WORKER_CONFIG"] &&
-      jsondecode(aws_ecs_task_definition.this.container_definitions)[0].environment[0] == { name = "WORKER_CONFIG", value = output.toml }
+      jsondecode(aws_ecs_task_definition.this.container_definitions)[0].command == ["--log-format", "json", "serve", "--role", "worker", "--config", "env:HOOKGATE_CONFIG"] &&
+      jsondecode(aws_ecs_task_definition.this.container_definitions)[0].healthCheck.command == ["CMD", "/hookgate", "health", "--live", "--admin", "127.0.0.1:8090"] &&
+      jsondecode(aws_ecs_task_definition.this.container_definitions)[0].environment[0] == { name = "HOOKGATE_CONFIG", value = output.toml }
     )
     error_message = aws_ecs_task_definition.this.container_definitions
   }
@@ -226,7 +231,7 @@ run "no_statement_has_a_wildcard_but_for_the_registrys_login_and_the_streams_of_
   }
 
   variables {
-    repository_arns = ["arn:aws:ecr:eu-central-1:123456789012:repository/hookgate-worker"]
+    repository_arns = ["arn:aws:ecr:eu-central-1:123456789012:repository/hookgate"]
   }
 
   assert {
@@ -518,7 +523,7 @@ run "a_worker_without_a_database_has_a_migrate_task" {
   assert {
     condition = (
       keys(output.migrate_tasks) == ["worker"] &&
-      jsondecode(output.migrate_tasks.worker).overrides.containerOverrides == [{ name = "worker", command = ["migrate", "--config", "env:WORKER_CONFIG"] }]
+      jsondecode(output.migrate_tasks.worker).overrides.containerOverrides == [{ name = "worker", command = ["migrate", "--config", "env:HOOKGATE_CONFIG"] }]
     )
     error_message = jsonencode(output.migrate_tasks)
   }
@@ -833,7 +838,7 @@ run "an_image_that_moves_is_refused" {
   }
 
   variables {
-    image           = "registry.example/hookgate-worker:latest"
+    image           = "registry.example/hookgate:latest"
     collector_image = "registry.example/collector"
   }
 

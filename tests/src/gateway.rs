@@ -79,16 +79,13 @@ pub fn plugins_directory() -> PathBuf {
 
 /// Returns a command that runs the gateway in `directory`, which should contain `hookgate.toml`.
 pub fn command(directory: &Path) -> Command {
-    program_command("hookgate", directory)
-}
-
-/// Returns a command that runs a built program in `directory`.
-pub(crate) fn program_command(name: &str, directory: &Path) -> Command {
-    let mut command = Command::new(built_path(name));
+    let mut command = Command::new(built_path("hookgate"));
     command
         .current_dir(directory)
         .kill_on_drop(true)
-        .stdin(Stdio::null());
+        .stdin(Stdio::null())
+        // A test that lacks AWS credentials must not ask the machine's metadata service for them.
+        .env("AWS_EC2_METADATA_DISABLED", "true");
     // `check` would report the proxy variables of the developer's shell.
     for name in ["HTTPS_PROXY", "HTTP_PROXY", "NO_PROXY"] {
         command.env_remove(name).env_remove(name.to_lowercase());

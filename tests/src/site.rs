@@ -1,4 +1,4 @@
-//! A temporary directory with a configuration and its secrets, in which a test runs `hookgate` or `hookgate-worker`.
+//! A temporary directory with a configuration and its secrets, in which a test runs `hookgate`.
 
 use std::fmt::Write as _;
 use std::fs;
@@ -14,7 +14,7 @@ use tokio::process::Command;
 use crate::assert::assert_contains;
 use crate::gateway::{self, Gateway};
 use crate::poll::until;
-use crate::{cli, files, worker};
+use crate::{cli, files};
 
 /// The tenant that all sources of a [`Site`] belong to.
 pub const TENANT: &str = "acme";
@@ -48,7 +48,7 @@ impl Site {
         }
     }
 
-    /// Like [`Self::for_gateway`], for `hookgate-worker`.
+    /// Like [`Self::for_gateway`], for a separate worker.
     pub fn for_worker(directory: TempDir, environment: &[(&str, &str)]) -> Self {
         let mut site = Self::for_gateway(directory, environment);
         site.is_worker = true;
@@ -117,17 +117,12 @@ impl Site {
     /// Replaces `from`, which the configuration file must contain, with `to`.
     #[track_caller]
     pub fn edit(&self, from: &str, to: &str) {
-        let name = if self.is_worker { "worker" } else { "hookgate" };
-        files::edit(&self.path().join(format!("{name}.toml")), from, to);
+        files::edit(&self.path().join("hookgate.toml"), from, to);
     }
 
-    /// Returns a command that runs the site's program. Spaces separate the arguments.
+    /// Returns a command that runs `hookgate`. Spaces separate the arguments.
     pub fn command(&self, arguments: &str) -> Command {
-        let mut command = if self.is_worker {
-            worker::command(self.path())
-        } else {
-            gateway::command(self.path())
-        };
+        let mut command = gateway::command(self.path());
         command.args(arguments.split(' '));
         command.envs(self.environment.clone());
         command

@@ -1,11 +1,11 @@
-//! Runs the real worker binary, and provides a mock destination that records the requests it receives.
+//! Runs `hookgate serve --role worker` or `hookgate relay`, and provides a mock destination that records the requests it receives.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::io;
 use std::net::SocketAddr;
 use std::path::Path;
-use std::process::{ExitStatus, Output, Stdio};
+use std::process::{ExitStatus, Stdio};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
@@ -18,7 +18,7 @@ use tokio::process::{Child, Command};
 use tokio::sync::{OwnedRwLockWriteGuard, RwLock};
 use tokio::time::timeout;
 
-use crate::gateway::{START_TIMEOUT, program_command};
+use crate::gateway::{self, START_TIMEOUT};
 use crate::poll::until;
 
 /// A running worker process, which is killed when this value is dropped.
@@ -28,26 +28,21 @@ pub struct Worker {
     pub admin: SocketAddr,
 }
 
-/// Returns a command that runs the worker in `directory`, which should contain `worker.toml`.
-pub fn command(directory: &Path) -> Command {
-    program_command("hookgate-worker", directory)
-}
-
 impl Worker {
     /// Starts the worker and waits until its admin listener is open. Its log is written to `worker.log` in `directory`.
     pub async fn start(directory: &Path, environment: &[(&str, &str)]) -> io::Result<Self> {
         Self::start_with(directory, &[], environment).await
     }
 
-    /// Like [`Self::start`], with additional arguments for the `run` command.
+    /// Like [`Self::start`], with additional arguments for `serve`.
     pub async fn start_with(
         directory: &Path,
         arguments: &[&str],
         environment: &[(&str, &str)],
     ) -> io::Result<Self> {
-        let mut command = command(directory);
+        let mut command = gateway::command(directory);
         command
-            .arg("run")
+            .args(["--log-format", "json", "serve", "--role", "worker"])
             .args(arguments)
             .envs(environment.iter().copied());
         Self::spawn(command, directory).await
@@ -122,9 +117,12 @@ impl Worker {
     }
 }
 
-/// Runs a `hookgate-worker` command to completion and returns its output.
-pub async fn run(directory: &Path, arguments: &[&str]) -> io::Result<Output> {
-    command(directory).args(arguments).output().await
+/// Returns the start of the configuration of a worker that reads the embedded queue at `queue`. `secret` refers to the secret of
+/// the access key `worker`. It has only dotted keys, so that any key or table can follow.
+pub fn listener_config(queue: SocketAddr, secret: &str) -> String {
+    format!(
+        "queue.listen = {{ address = '{queue}', access_keys.worker = '{secret}' }}\nadmin.listen = '127.0.0.1:0'\n"
+    )
 }
 
 /// A function that validates a request body and returns the reason for rejecting it, if any.

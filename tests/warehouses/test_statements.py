@@ -1,4 +1,4 @@
-"""Tests the SQL that `hookgate-worker statements` prints for Snowflake, in an emulator, and for BigQuery, with a parser."""
+"""Tests the SQL of `hookgate destinations statements`: for Snowflake in an emulator, and for BigQuery with a parser."""
 
 import json
 import os
@@ -16,17 +16,10 @@ from sqlglot import exp
 from sqlglot.optimizer.qualify import qualify
 
 ROOT = Path(__file__).resolve().parents[2]
-WORKER = ROOT / os.environ.get("CARGO_TARGET_DIR", "target") / "debug/hookgate-worker"
+HOOKGATE = ROOT / os.environ.get("CARGO_TARGET_DIR", "target") / "debug/hookgate"
 # A Rust test keeps this file equal to the line that the worker stages.
 LINE = json.loads((ROOT / "crates/destinations/src/merge/golden/staged.ndjson").read_text())
 CONFIGURATION = """
-[queue]
-url = "http://127.0.0.1:1/123456789012/events.fifo"
-region = "eu-west-1"
-
-[parking]
-table = "parking"
-
 [destinations.lake]
 merge = {{ warehouse = "{warehouse}", stage = "{stage}", table = "raw.events", access_key = "id", secret = "env:SECRET" }}
 
@@ -38,7 +31,7 @@ to = ["lake"]
 def statements(warehouse, stage):
     """Returns the statements that create the table, create the stage, and merge."""
     environment = {"CONFIG": CONFIGURATION.format(warehouse=warehouse, stage=stage), "SECRET": "a sample secret key"}
-    command = [WORKER, "statements", "lake", "--config", "env:CONFIG"]
+    command = [HOOKGATE, "destinations", "statements", "lake", "--config", "env:CONFIG"]
     printed = subprocess.run(command, env=environment, stdout=subprocess.PIPE, text=True, check=True).stdout
     return printed.strip().removesuffix(";").split(";\n")
 

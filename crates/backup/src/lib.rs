@@ -57,7 +57,7 @@ pub enum BackupError {
     /// Another process has locked a store.
     #[error(
         "{} is open in another process, which did not provide a copy\n\
-         hint: `hookgate-worker` must be stopped for a backup, but `hookgate serve` can keep running\n\
+         hint: a Rust `Consumer` must be stopped for a backup, but `hookgate serve` can keep running\n\
          cause: {cause}",
         path.display()
     )]

@@ -1,4 +1,4 @@
-//! Configuration loading shared by the gateway (`hookgate.toml`) and the worker (`worker.toml`). This crate does not
+//! Configuration loading shared by `hookgate.toml` and `relay.toml`. This crate does not
 //! define the keys of either file.
 //!
 //! | module | contents |

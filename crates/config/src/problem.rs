@@ -309,7 +309,8 @@ impl Problems {
         self.list.iter()
     }
 
-    pub(crate) fn iter_mut(&mut self) -> impl Iterator<Item = &mut Problem> {
+    /// Returns the problems, so that they can be amended.
+    pub fn iter_mut(&mut self) -> impl Iterator<Item = &mut Problem> {
         self.list.iter_mut()
     }
 }

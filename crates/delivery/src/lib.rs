@@ -16,7 +16,6 @@ pub mod parking;
 #[cfg(feature = "postgres")]
 pub mod postgres_error;
 pub mod processed;
-pub mod program;
 pub mod retries;
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;

@@ -11,7 +11,7 @@ use hookgate_message::Received;
 
 use crate::{event_credentials, http, kafka, merge, postgres, sqs, unavailable};
 
-/// Any of the destinations that `worker.toml` can configure.
+/// Any of the destinations that `hookgate.toml` can configure.
 #[non_exhaustive]
 pub enum ConfiguredDestination {
     /// An HTTP endpoint.

@@ -453,11 +453,6 @@ impl<D: Deliver> Routing<D> {
             .chain(tenant_routes.into_iter().flatten())
     }
 
-    /// Returns whether the configuration file names more than one tenant.
-    pub fn names_several_tenants(&self) -> bool {
-        self.file_tenants.len() > 1 || self.routes.named_tenant_count() > 1
-    }
-
     /// Returns whether routes may send the events of other tenants than `tenant` to a destination.
     pub(crate) fn may_have_other_tenants(&self, destination: &str, tenant: &str) -> bool {
         let leads_there = |route: &&Route| route.to.iter().any(|name| name == destination);

@@ -15,7 +15,7 @@ use hookgate_delivery::outcome::{FailedAttempt, ReshapeStep};
 use hookgate_delivery::parking::ParkedTotals;
 use hookgate_delivery::parking::backlog::BacklogSnapshot;
 use hookgate_delivery::parking::rate_reports::SharingStatus;
-use hookgate_interfaces::history::{HistorySink, NoHistory, RecorderMetrics, Step, StepKind};
+use hookgate_interfaces::history::{HistorySink, NoHistory, Step, StepKind};
 use hookgate_message::Received;
 use hookgate_process::clock::SystemClock;
 use hookgate_process::log::LogPermit;
@@ -65,7 +65,7 @@ pub struct Telemetry {
 
 impl Default for Telemetry {
     fn default() -> Self {
-        Self::standalone(Arc::new(NoHistory), RecorderMetrics::default())
+        Self::with_history(Arc::new(NoHistory))
     }
 }
 
@@ -79,15 +79,7 @@ fn set_parked([keys, events, oldest]: [&Gauge; 3], amount: ParkedTotals, now: u6
 }
 
 impl Telemetry {
-    /// Creates the telemetry of a worker that also serves the metrics of its history and its traces.
-    pub fn standalone(history: Arc<dyn HistorySink>, metrics: RecorderMetrics) -> Self {
-        let mut telemetry = Self::with_history(history);
-        metrics.register(&mut telemetry.registry);
-        hookgate_interfaces::trace_metrics::register_metrics(&mut telemetry.registry);
-        telemetry
-    }
-
-    /// Creates the telemetry of a worker that shares its process's recorder, whose metrics are served elsewhere.
+    /// Creates the telemetry of a worker. The metrics of the recorder are served elsewhere.
     pub fn with_history(recorder: Arc<dyn HistorySink>) -> Self {
         let mut registry = Registry::with_prefix("hookgate_worker");
         let metrics = Metrics::new(&mut registry);

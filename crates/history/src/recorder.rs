@@ -4,6 +4,7 @@
 //! [`Recorder::flush`] waits, and only while the store keeps up.
 
 mod buffer;
+mod metrics;
 mod pointers;
 mod recent;
 mod sampler;
@@ -19,10 +20,10 @@ use std::time::Duration;
 use async_trait::async_trait;
 use buffer::{Buffer, Change, Target};
 use hookgate_interfaces::history::HistorySink;
-pub use hookgate_interfaces::history::RecorderMetrics;
 use hookgate_message::{Message, Received};
 use hookgate_process::clock::{SharedClock, SystemClock, millis};
 use hookgate_process::outage::OutageLog;
+pub use metrics::RecorderMetrics;
 use recent::RecentEvents;
 use sampler::Sampler;
 use tokio::sync::watch;

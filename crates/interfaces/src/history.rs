@@ -1,7 +1,5 @@
 //! The steps of an event, and the interface through which a worker records them.
 
-mod metrics;
-
 use std::borrow::Cow;
 use std::str::FromStr;
 use std::time::Duration;
@@ -9,7 +7,6 @@ use std::time::Duration;
 use async_trait::async_trait;
 use hookgate_mask::{MaskedText, Masker};
 use hookgate_message::{Message, Received};
-pub use metrics::RecorderMetrics;
 use serde::{Deserialize, Serialize};
 
 use crate::reserved::ReservedKey;

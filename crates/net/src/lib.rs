@@ -1,4 +1,4 @@
-//! Network code that `hookgate` and `hookgate-worker` share.
+//! Network code that the gateway and the worker share.
 //!
 //! | module | contents |
 //! |---|---|

@@ -187,8 +187,7 @@ pub(crate) async fn usable_version(
     Ok(match version(client, schema).await? {
         Ok(version) if version < required_version => Err(Failure::unavailable(format!(
             "the schema `{schema}` is at version {version}, and {component_name} needs {required_version}\n\
-             hint: run `{} migrate`",
-            hookgate_delivery::program::name()
+             hint: run `hookgate migrate`"
         ))),
         Ok(_) if is_being_restored(client, schema).await? => Err(Failure::unavailable(format!(
             "the schema `{schema}` has not been restored completely\nhint: wait for `pg_restore`, or repeat it"

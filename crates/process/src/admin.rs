@@ -1,4 +1,4 @@
-//! Access control and responses that the admin listeners of gateway and worker share. Each program adds its own routes.
+//! Access control and responses that the admin listeners of `serve`, the relay and the Rust `Consumer` share. Each adds its own routes.
 //!
 //! The listener is meant for the loopback interface or a private network, where a browser may still reach it. So it can
 //! reject requests that come from a web page, including one whose host name was rebound to this address.

@@ -1,4 +1,4 @@
-//! Process setup that `hookgate` and `hookgate-worker` share.
+//! Process setup that the gateway, the worker and the relay share.
 //!
 //! | module | contents |
 //! |---|---|

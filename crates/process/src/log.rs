@@ -20,23 +20,7 @@ pub enum LogFormat {
     Json,
 }
 
-/// How a program logs.
-#[derive(Debug, Clone, Copy)]
-pub struct LogSettings<'a> {
-    /// The format of the lines.
-    pub format: LogFormat,
-    /// The environment variables that can hold the filter. The first one that is set is used.
-    pub variables: [&'a str; 2],
-    /// The filter to use if neither variable is set.
-    pub default_filter: &'a str,
-    /// Whether lines in the text format include their target.
-    pub show_target: bool,
-    /// If true, JSON lines use [`JsonFormat`], which adds the [`LogContext`]. Otherwise they use the standard format of
-    /// `tracing-subscriber`.
-    pub json_context: bool,
-}
-
-impl LogSettings<'_> {
+impl LogFormat {
     /// Installs the global subscriber. Returns a warning for the caller to log if the filter was invalid.
     ///
     /// # Panics
@@ -44,21 +28,15 @@ impl LogSettings<'_> {
     /// Panics if a global subscriber is already installed.
     #[must_use]
     pub fn init(self) -> Option<String> {
-        let read_variable = |name: &str| std::env::var_os(name);
-        let (filter, warning) =
-            directives::read(self.variables, self.default_filter, read_variable);
+        let (filter, warning) = directives::read(|name| std::env::var_os(name));
         let registry = tracing_subscriber::registry().with(filter);
         let layer = tracing_subscriber::fmt::layer()
             .log_internal_errors(true)
             .with_writer(io::stderr)
             .with_ansi(io::stderr().is_terminal());
-        let show_target = self.show_target;
-        match self.format {
-            LogFormat::Text => registry
-                .with(layer.event_format(TextFormat { show_target }))
-                .init(),
-            LogFormat::Json if !self.json_context => registry.with(layer.json()).init(),
-            LogFormat::Json => registry.with(layer.json().event_format(JsonFormat)).init(),
+        match self {
+            Self::Text => registry.with(layer.event_format(TextFormat)).init(),
+            Self::Json => registry.with(layer.json().event_format(JsonFormat)).init(),
         }
         warning
     }

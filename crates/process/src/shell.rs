@@ -1,4 +1,4 @@
-//! The `completions` and `man` commands of the gateway and the worker. Both generate their output from the program's
+//! The `completions` and `man` commands. Both generate their output from the program's
 //! clap definition.
 
 use std::fs::File;

@@ -301,9 +301,7 @@ fn inspect_worker_backends(loaded: &LoadedConfig, worker: &WorkerParts) -> Probl
         .enable_all()
         .build();
     let found = match (runtime, queues) {
-        (Ok(runtime), Some(queues)) => {
-            runtime.block_on(Box::pin(plan.check_remote(queues, "worker")))
-        }
+        (Ok(runtime), Some(queues)) => runtime.block_on(Box::pin(plan.check_remote(queues))),
         (Ok(runtime), None) => {
             let queue = Redrive {
                 max_receives: queue_policy.max_receives.into(),

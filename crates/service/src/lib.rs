@@ -417,7 +417,7 @@ impl Service {
 
     /// Serves until SIGTERM or SIGINT, then drains. Calls `on_listening` with the addresses once all listeners are open.
     pub fn serve(mut self, on_listening: impl FnOnce(&Addresses)) -> Result<(), ServiceError> {
-        let _traces = hookgate_trace::start("hookgate");
+        let _traces = hookgate_trace::start();
         let mut access = std::mem::take(&mut self.access);
         access.generate_tokens(&self.live.load().loaded.settings.admin_token_directories);
         let consumers = std::mem::take(&mut self.consumers);

@@ -107,7 +107,7 @@ impl WorkerHost {
         let open_result = self.runtime.block_on(WorkerInstance::open(
             plan,
             self.stop.clone(),
-            Some(self.history.clone()),
+            self.history.clone(),
         ));
         let worker = open_result.map_err(|error| error.to_string())?;
         let attach_future = self
@@ -134,7 +134,7 @@ impl WorkerHost {
         Ok(())
     }
 
-    /// Warns if the queue has had a consumer but the parking store is new. After a move from `worker.toml` with a wrong
+    /// Warns if the queue has had a consumer but the parking store is new. With a wrong
     /// `parking.path`, new events would overtake the parked events of their keys.
     fn warn_of_new_parking_store(&self, plan: &WorkerPlan) {
         let summary = self.embedded.as_deref().and_then(Browse::summary);

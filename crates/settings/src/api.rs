@@ -58,8 +58,8 @@ pub(crate) struct Api {
     /// Single sign-on for the console.
     pub sso: Option<Sso>,
     /// Whether the API's tenants may have destinations and routes, for which `hookgate serve` runs its worker. Beside
-    /// `[queue.listen]`, the worker receives events only once a route exists. Set it to `false` if the separate worker program or
-    /// your own consumers read a queue in SQS, or to keep tenants from adding a route. Default `true`.
+    /// `[queue.listen]`, the worker receives events only once a route exists. Set it to `false` if your own consumers, or
+    /// workers whose file has no `[api]`, read a queue in SQS, or to keep tenants from adding a route. Default `true`.
     pub destinations: bool,
     /// How long the audit log keeps a change. Default `"365days"`.
     pub audit_retention: Time,

@@ -24,6 +24,7 @@ pub mod listen;
 mod local_files;
 mod logo;
 mod loops;
+mod misplaced;
 mod policy;
 mod proxy;
 mod queue;
@@ -126,6 +127,7 @@ pub fn read(file: &Path, environment: &impl Environment) -> Result<LoadedConfig,
     else {
         return Err(problems);
     };
+    misplaced::explain(&mut problems);
     let directory = directory_of(file);
     let names: Vec<_> = config
         .api

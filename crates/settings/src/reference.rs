@@ -28,7 +28,8 @@ const WORKER_SOURCE_CODE: &str = concat!(
     include_str!("../../schema/src/merge.rs"),
     include_str!("../../schema/src/reshape.rs"),
     include_str!("../../schema/src/route.rs"),
-    include_str!("../../worker/src/config/file/payloads.rs")
+    include_str!("../../worker/src/config/file/payloads.rs"),
+    include_str!("../../worker/src/config/relay/file.rs")
 );
 
 /// The worker's tables in `hookgate.toml`, each with the name of its struct in [`WORKER_SOURCE_CODE`].
@@ -51,11 +52,8 @@ const WORKER_TABLES: [(&str, &str); 16] = [
     ("[payloads]", "Payloads"),
 ];
 
-/// The tables that `hookgate.toml` lacks, or has with other keys.
-const WORKER_FILE_TABLES: [(&str, &str); 7] = [
-    ("[queue]", "Queue"),
-    ("[queue.separate.NAME]", "SeparateQueue"),
-    ("[limits]", "WorkerLimits"),
+/// The tables of a relay's file that `hookgate.toml` lacks, or has with other keys.
+const RELAY_TABLES: [(&str, &str); 4] = [
     ("[outbox]", "Outbox"),
     ("[admin]", "Admin"),
     ("[aws]", "Aws"),
@@ -86,23 +84,21 @@ secrets.secret = [\"env:GITHUB_WEBHOOK_SECRET\"]
 ```
 ";
 
-const WORKER_FILE_INTRO: &str = "
-## Keys of `worker.toml` only
+const RELAY_INTRO: &str = "
+## Keys of `relay.toml`
 
-[The separate worker program](../operations/upgrading.md#the-separate-worker-program) reads `worker.toml`, or the file or `env:NAME`
-given with `--config`. That file has the sections below, and those from `[destinations.NAME]` to `[payloads]` above, except `[worker]`.
-This is a complete example:
+[The outbox relay](../guides/postgres.md#the-outbox) reads `relay.toml`, or the file or `env:NAME` given with `--config`. That file has
+the sections below, and `[destinations.NAME]`, `[retry]`, `[databases.NAME]` and `[horizon]` as above. This is a complete example:
 
 ```toml
-[queue]
-url = \"https://sqs.eu-west-1.amazonaws.com/123456789012/hookgate.fifo\"
+[outbox]
+database = \"shop\"
+
+[databases.shop]
+url = \"postgres://shop@localhost/shop\"
 
 [destinations.billing]
 url = \"https://billing.example.com/events\"
-
-[[routes]]
-source = \"stripe\"
-to = [\"billing\"]
 ```
 ";
 
@@ -171,7 +167,6 @@ fn worker_sections(headings: &[(&str, &str)]) -> String {
         "Option<BasicAuthTable>",
         "Option<OAuth2>",
         "BTreeMap<String, Destination>",
-        "BTreeMap<String, SeparateQueue>",
     ];
     let source_without_lists = WORKER_SOURCE_CODE
         .replace("Vec<StatusEntry>", "Vec<toml::Value>")
@@ -187,12 +182,7 @@ fn worker_sections(headings: &[(&str, &str)]) -> String {
             heading,
             &all_sections[name].documentation,
             &all_sections[name].keys,
-            &[
-                "Unmatched",
-                "LimitScope",
-                "RequestMode",
-                "ClientAuthentication",
-            ],
+            &["Unmatched", "RequestMode", "ClientAuthentication"],
         );
     }
     markdown
@@ -226,13 +216,13 @@ fn the_stored_reference_is_current() {
         "Config",
     );
     let worker_reference = worker_sections(&WORKER_TABLES);
-    let worker_file = worker_sections(&WORKER_FILE_TABLES).replace("\n## ", "\n### ");
+    let relay_reference = worker_sections(&RELAY_TABLES).replace("\n## ", "\n### ");
     let page = format!(
         "{INTRO}\n\
          - Receiving and queueing: {}\n\
          - Delivering and storing: {}\n\
-         - [Keys of `worker.toml` only](#keys-of-workertoml-only)\n\
-         {gateway_reference}{worker_reference}{WORKER_FILE_INTRO}{worker_file}",
+         - [Keys of `relay.toml`](#keys-of-relaytoml)\n\
+         {gateway_reference}{worker_reference}{RELAY_INTRO}{relay_reference}",
         section_links(&gateway_reference),
         section_links(&worker_reference),
     );
@@ -243,10 +233,15 @@ fn the_stored_reference_is_current() {
 #[test]
 fn every_table_of_the_worker_is_in_the_reference() {
     let mut unlisted_sections = reference::sections(WORKER_SOURCE_CODE);
-    for (_, name) in WORKER_TABLES.into_iter().chain(WORKER_FILE_TABLES) {
+    for (_, name) in WORKER_TABLES.into_iter().chain(RELAY_TABLES) {
         unlisted_sections.remove(name);
     }
-    let non_table_types = ["ApiUse", "DeclaredDestination<'a>", "File"];
+    let non_table_types = [
+        "ApiUse",
+        "DeclaredDestination<'a>",
+        "ParsedSections",
+        "RelayFile",
+    ];
     assert_eq!(
         unlisted_sections.into_keys().collect::<Vec<_>>(),
         non_table_types

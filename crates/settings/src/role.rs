@@ -41,9 +41,10 @@ impl LoadedConfig {
             Role::Gateway => self.settings.worker.secrets.clear(),
             Role::Worker => {
                 remove_gateway(&mut self.settings);
-                let listener = KeyPath::new(&["api", "listen"]);
+                // A worker serves no API and needs no sources.
+                let unused = [KeyPath::new(&["api", "listen"]), KeyPath::new(&["tenants"])];
                 self.problems.retain(|problem| {
-                    problem.path != listener || problem.severity == Severity::Error
+                    !unused.contains(&problem.path) || problem.severity == Severity::Error
                 });
             }
         }

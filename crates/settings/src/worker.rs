@@ -1,4 +1,4 @@
-//! Passes the worker's sections of the file to `hookgate-consumer`, and connects them with the sources and the queue.
+//! Passes the worker's sections of the file to the crate `hookgate-worker`, and connects them with the sources and the queue.
 
 use std::collections::{BTreeMap, HashMap};
 use std::mem::take;
@@ -54,14 +54,15 @@ impl WorkerSettings {
                 .collect(),
             claims_database: config.store.database_in_use().cloned(),
             queue_database: config.queue.database_in_use().cloned(),
-            programs: transforms::loader(
+            is_api_tenant: false,
+            programs: Some(transforms::loader(
                 config
                     .plugins
                     .cache
                     .as_ref()
                     .map(|cache| directory.join(cache)),
                 config.plugins.runtimes,
-            ),
+            )),
             tenants: tenants.collect(),
             shared_sources,
             worker: take(&mut config.worker),
@@ -349,7 +350,7 @@ impl LoadedConfig {
         let mut problems = self.problems.none();
         problems.add_all(found);
         let worker_parts = plan.and_then(|plan| {
-            let queues = self.remote_queues(plan.visibility(), environment);
+            let queues = self.remote_queues(plan.visibility(), environment, &mut problems);
             let queues = queues.map_err(|problem| problems.add(problem)).ok()?;
             let database_queue = self.database_queue(environment);
             Some(WorkerParts {
@@ -384,6 +385,7 @@ impl LoadedConfig {
         &self,
         visibility: Duration,
         environment: &impl Environment,
+        problems: &mut Problems,
     ) -> Result<Option<RemoteQueues>, Problem> {
         Ok(match &self.settings.worker_queue {
             WorkerQueue::Local | WorkerQueue::Postgres(_) => None,
@@ -427,7 +429,7 @@ impl LoadedConfig {
                     events: queue(QueueId::Events),
                     dead_letters: Some(queue(QueueId::Dead)),
                     separate: BTreeMap::new(),
-                    key: Some(access_key(key_id, secret, environment)?),
+                    key: Some(access_key(key_id, secret, environment, problems)?),
                     proxy: None,
                 })
             }
@@ -439,14 +441,17 @@ fn access_key(
     id: &str,
     secret: &SecretRef,
     environment: &impl Environment,
+    problems: &mut Problems,
 ) -> Result<AccessKey, Problem> {
-    let error = |message: String| {
-        Problem::error(
-            KeyPath::new(&["queue", "listen", "access_keys", id]),
-            message,
-        )
-    };
+    let path = KeyPath::new(&["queue", "listen", "access_keys", id]);
+    let error = |message: String| Problem::error(path.clone(), message);
     let value = secret.read(environment).map_err(error)?.verbatim();
+    if let Some(oddity) = value.lint_warning() {
+        problems.add(Problem::warning(
+            path.clone(),
+            format!("{secret} looks wrong: {oddity}"),
+        ));
+    }
     let text =
         str::from_utf8(value.expose()).map_err(|_| error(format!("{secret} is not UTF-8 text")))?;
     Ok(AccessKey {

@@ -6,8 +6,8 @@ use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
+use crate::metrics::METRICS;
 use bytes::Bytes;
-use hookgate_interfaces::trace_metrics::METRICS;
 use hookgate_net::address::FilteringResolver;
 use hookgate_net::client::{ClientOptions, PooledClient};
 use hookgate_net::error_chain;
@@ -32,10 +32,7 @@ pub(crate) const LOG_TARGET: &str = "hookgate::trace";
 /// The maximum size of the collector's response, in bytes.
 const MAX_RESPONSE_BYTES: usize = 64 << 10;
 
-pub(crate) fn span_processor(
-    settings: &TraceSettings,
-    service: &'static str,
-) -> Result<BatchSpanProcessor, HttpError> {
+pub(crate) fn span_processor(settings: &TraceSettings) -> Result<BatchSpanProcessor, HttpError> {
     let options = ClientOptions {
         tls: settings.tls.clone(),
         https_only: false,
@@ -65,15 +62,15 @@ pub(crate) fn span_processor(
         rejected: rejected_count,
     })
     .build();
-    processor.set_resource(&resource(service));
+    processor.set_resource(&resource());
     Ok(processor)
 }
 
 /// Returns the resource from the environment, with defaults for the service's name and version.
-fn resource(service: &'static str) -> Resource {
+fn resource() -> Resource {
     let detected_resource = Resource::builder().build();
     let defaults = [
-        ("service.name", service),
+        ("service.name", "hookgate"),
         ("service.version", env!("CARGO_PKG_VERSION")),
     ];
     let missing_attributes = defaults.into_iter().filter(|(key, _)| {

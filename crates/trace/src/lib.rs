@@ -5,6 +5,7 @@
 //! on, [`Trace::for_delivery`] costs one atomic load.
 
 mod export;
+mod metrics;
 mod settings;
 mod span;
 mod trace;
@@ -12,7 +13,7 @@ mod trace;
 use std::sync::OnceLock;
 use std::time::Duration;
 
-pub use hookgate_interfaces::trace_metrics::register_metrics;
+pub use metrics::register_metrics;
 use opentelemetry_sdk::trace::{BatchSpanProcessor, SpanProcessor as _};
 use settings::{Sampler, TraceSettings, variable};
 pub use span::Span;
@@ -54,10 +55,10 @@ fn ignored_values(settings: &TraceSettings) -> Option<String> {
     (!reasons.is_empty()).then(|| format!("tracing uses a default: {reasons}"))
 }
 
-/// Turns tracing on if the environment asks for it. `service` is the default service name. A failure is only logged.
-pub fn start(service: &'static str) -> FlushGuard {
+/// Turns tracing on if the environment asks for it. A failure is only logged.
+pub fn start() -> FlushGuard {
     match settings() {
-        Ok(Some(settings)) => match export::span_processor(&settings, service) {
+        Ok(Some(settings)) => match export::span_processor(&settings) {
             Ok(processor) => {
                 tracing::info!(target: export::LOG_TARGET, ratio = settings.sampler.ratio, "tracing is on");
                 if let Some(warning) = ignored_values(&settings) {

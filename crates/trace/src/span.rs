@@ -2,7 +2,7 @@
 
 use std::time::SystemTime;
 
-use hookgate_interfaces::trace_metrics::METRICS;
+use crate::metrics::METRICS;
 use opentelemetry::trace::{Link, SpanContext, SpanKind, Status, TraceFlags, TraceState};
 use opentelemetry::{InstrumentationScope, KeyValue, Value};
 use opentelemetry_sdk::trace::{SpanData, SpanEvents, SpanLinks, SpanProcessor as _};

@@ -62,8 +62,7 @@ impl ClientSettings<'_> {
         };
         let mut loader = hookgate_aws::loader(&settings, limits);
         if let Some(key) = self.key {
-            let credentials =
-                Credentials::new(key.id, key.secret.as_str(), None, None, "worker.toml");
+            let credentials = Credentials::new(key.id, key.secret.as_str(), None, None, "hookgate");
             loader = loader.credentials_provider(SharedCredentialsProvider::new(credentials));
         }
         loader.load().await

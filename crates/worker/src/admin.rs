@@ -2,6 +2,7 @@
 
 use std::convert::Infallible;
 use std::net::SocketAddr;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -21,7 +22,9 @@ use hookgate_engine::processing::backlog::BacklogRuntime;
 use hookgate_engine::routing::Routing;
 use hookgate_engine::routing::state::StoredPause;
 use hookgate_engine::telemetry::Telemetry;
-use hookgate_process::admin::{self, AccessDenied, AdminAccess, AdminResponse, not_found, text};
+use hookgate_process::admin::{
+    self, AccessDenied, AdminAccess, AdminResponse, AdminToken, not_found, text,
+};
 use http::request::Parts;
 use http::{Method, Request, StatusCode};
 use http_body_util::{BodyExt, Limited};
@@ -44,6 +47,17 @@ const MAX_COMMAND_BYTES: usize = 64 << 10;
 
 /// The timeout for receiving a command's request body.
 const BODY_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The address and token that commands use to reach a running worker or relay.
+#[derive(Debug)]
+pub struct AdminEndpoint {
+    /// The configured address of the admin listener.
+    pub admin: SocketAddr,
+    /// The directory of a parking file, in which its worker records the actual address.
+    pub directory: Option<PathBuf>,
+    /// The token that the listener requires, if any.
+    pub token: Option<AdminToken>,
+}
 
 /// Binds a listener and passes the bound address to `on_listening`.
 pub(crate) async fn listen(
@@ -293,8 +307,7 @@ impl<'a, P: Parking> AdminRoutes<'a, P> {
 /// Checks access to the listener. Returns whether the response may include details.
 fn authorize(access: &AdminAccess, head: &Parts) -> Result<bool, AccessDenied> {
     AdminAccess::check_origin(head)?;
-    // Released workers accept any host name, so names are checked only if `admin.hosts` is set. Probes and scrapes
-    // are never checked, as in the gateway.
+    // Names are checked only if `admin.hosts` is set. Probes and scrapes are never checked, as in the gateway.
     let is_monitoring = ["/healthz", "/readyz", "/metrics"].contains(&head.uri.path());
     if !access.hosts.is_empty() && !is_monitoring {
         access.check_host(head)?;
@@ -308,20 +321,8 @@ async fn run_parked_command(
     path: &str,
     body: &[u8],
 ) -> serde_json::Result<AdminResponse> {
-    let command = || serde_json::from_slice::<Command>(body);
     Ok(match path {
-        "/parked/page" => {
-            json_response(command()?.page_at(parking, None, related, wall_ms()).await)
-        }
-        "/parked/destination-page" => {
-            let (destination, command): (String, Command) = serde_json::from_slice(body)?;
-            json_response(
-                command
-                    .page_at(parking, Some(&destination), related, wall_ms())
-                    .await,
-            )
-        }
-        "/parked/skip-page" => {
+        "/parked/command" => {
             let (destination, unit, command): (Option<String>, SkipUnit, Command) =
                 serde_json::from_slice(body)?;
             let scope = scope_of(destination.as_deref());

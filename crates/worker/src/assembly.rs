@@ -1,5 +1,4 @@
-//! Assembles a worker from its queue, parking store, admin listener and engine. Both `hookgate-worker` and the library
-//! start a worker through this module.
+//! Assembles the worker of the library's `Consumer` from its queue, parking store, admin listener and engine.
 
 pub(crate) mod instance;
 mod lost_stores;
@@ -8,7 +7,7 @@ mod trace;
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
 
 use hookgate_config::problem::Problem;
@@ -16,11 +15,11 @@ use hookgate_delivery::backoff::Backoff;
 use hookgate_delivery::destination::{Deliver, Destinations};
 use hookgate_delivery::log_target;
 use hookgate_engine::limits::Limits;
+use hookgate_engine::routing::Routing;
 use hookgate_engine::routing::route::{Route, RouteIndex};
-use hookgate_engine::routing::{Declaration, Routing};
-use hookgate_history::{HistorySettings, Location};
-use hookgate_net::proxy::Proxy;
+use hookgate_history::Recorder;
 use hookgate_parking::any::ParkingSettings;
+use hookgate_parking::file::marker;
 use hookgate_payloads::PayloadLocation;
 use hookgate_process::admin::{AdminAccess, TokenDirectories};
 use hookgate_schema::LimitScope;
@@ -60,77 +59,8 @@ pub struct Worker<D> {
     pub routes: Vec<Route>,
     /// The destinations to which events can be delivered.
     pub destinations: Destinations<D>,
-}
-
-/// The settings of a worker that only a configuration file has.
-#[derive(Default)]
-pub struct WorkerOptions {
-    /// Who may use the admin listener.
-    pub access: AdminAccess,
-    /// The directory of the configuration file.
-    pub directory: Option<PathBuf>,
-    /// The proxy for requests to AWS.
-    pub aws_proxy: Option<Proxy>,
-    /// The engine's settings for each destination.
-    pub declarations: BTreeMap<String, Declaration>,
-    /// The routes with their filters.
-    pub routes: Option<RouteIndex>,
-    /// Further queues by name, each with its optional dead-letter queue.
-    pub separate_queues: BTreeMap<String, (QueueSettings, Option<QueueSettings>)>,
-    /// The workers to which the rate limits apply.
-    pub limit_scope: LimitScope,
-    /// Where the history is stored, if it is on.
-    pub history: Option<HistorySettings>,
     /// Where large bodies are stored.
     pub payloads: Option<PayloadLocation>,
-}
-
-/// A worker that runs as a program of its own: it has its own admin listener, and reaches its queue over the network.
-pub struct StandaloneWorker<D> {
-    pub(crate) plan: WorkerPlan<D>,
-    pub(crate) queues: RemoteQueues,
-    pub(crate) admin: Option<SocketAddr>,
-    pub(crate) access: AdminAccess,
-    token_directories: TokenDirectories,
-    pub(crate) history: Option<HistorySettings>,
-}
-
-impl<D: Deliver> Worker<D> {
-    /// Adds the settings that this type has no fields for.
-    pub fn with_options(self, options: WorkerOptions) -> StandaloneWorker<D> {
-        StandaloneWorker {
-            token_directories: TokenDirectories {
-                queue: None,
-                parking: self.parking.directory().map(Path::to_owned),
-                configuration: options.directory,
-            },
-            plan: WorkerPlan {
-                routing: Routing::new(
-                    self.destinations,
-                    options.declarations,
-                    options
-                        .routes
-                        .unwrap_or_else(|| RouteIndex::new(self.routes)),
-                    self.backoff,
-                ),
-                limits: self.limits,
-                limit_scope: options.limit_scope,
-                parking: self.parking,
-                payloads: options.payloads,
-                aws_proxy: options.aws_proxy.clone(),
-            },
-            queues: RemoteQueues {
-                events: self.queue,
-                dead_letters: self.dead_letters,
-                separate: options.separate_queues,
-                key: self.key,
-                proxy: options.aws_proxy,
-            },
-            admin: self.admin,
-            access: options.access,
-            history: options.history,
-        }
-    }
 }
 
 fn is_on_this_machine(url: &str) -> bool {
@@ -138,97 +68,64 @@ fn is_on_this_machine(url: &str) -> bool {
     url.is_ok_and(|url| matches!(url.host(), Some("localhost" | "127.0.0.1" | "[::1]")))
 }
 
-impl<D: Deliver> StandaloneWorker<D> {
-    /// Warns of the local stores that other processes would need too.
-    pub(crate) fn unshared_store_warnings(&self) -> Vec<Problem> {
-        let mut problems = self.stores_beside_shared_queue();
-        if self.plan.parking.directory().is_some() && self.plan.limit_scope == LimitScope::Fleet {
-            problems.push(LocalStores::unshared_rates());
-        }
-        if self.plan.parking.directory().is_some() && self.plan.routing.names_several_tenants() {
-            problems.push(LocalStores::missing_disk_shares());
-        }
-        problems
-    }
-
-    /// A queue with an access key is the embedded one, whose gateway may use the same directories.
-    fn stores_beside_shared_queue(&self) -> Vec<Problem> {
-        if self.queues.key.is_some() && is_on_this_machine(&self.queues.events.url) {
-            return Vec::new();
-        }
-        LocalStores {
-            parking: self.plan.parking.directory().is_some(),
-            history: self
-                .history
-                .as_ref()
-                .is_some_and(|history| matches!(history.location, Location::Directory(_))),
-            payloads: self
-                .plan
-                .payloads
-                .as_ref()
-                .is_some_and(|store| store.directory().is_some()),
-        }
-        .warnings()
-    }
-
-    fn history_directory(&self) -> Option<&Path> {
-        self.history.as_ref()?.location.directory()
-    }
-
+impl<D: Deliver> Worker<D> {
     fn payload_directory(&self) -> Option<&Path> {
-        self.plan.payloads.as_ref()?.directory()
+        self.payloads.as_ref()?.directory()
     }
 
-    /// Returns the directory that records the ids of the other two. Several machines may mount the payload directory.
-    fn id_record_directory(&self) -> Option<&Path> {
-        self.plan
-            .parking_directory()
-            .or_else(|| self.history_directory())
-    }
-
-    /// Warns of a history or payload directory that is not the one that this machine used before.
-    pub(crate) fn lost_directory_warnings(&self) -> Vec<Problem> {
-        let directories =
-            StoreDirectories::inspect(self.history_directory(), self.payload_directory());
-        self.id_record_directory()
+    /// Warns of local stores that other processes would need too, and of a payload directory that is not the earlier one.
+    fn store_warnings(&self) -> Vec<Problem> {
+        let directories = StoreDirectories::inspect(None, self.payload_directory());
+        let mut warnings = (self.parking.directory())
             .map(|holder| directories.losses_recorded_in(holder))
-            .unwrap_or_default()
+            .unwrap_or_default();
+        // A queue with an access key is the embedded one, whose gateway may use the same directories.
+        if self.key.is_none() || !is_on_this_machine(&self.queue.url) {
+            let stores = LocalStores {
+                parking: self.parking.directory().is_some(),
+                history: false,
+                payloads: self.payload_directory().is_some(),
+            };
+            warnings.extend(stores.warnings());
+        }
+        warnings
     }
 
-    /// Processes events until `stop` is cancelled, then drains. Calls `on_listening` with the admin listener's address.
-    /// `reload` returns a task that runs for as long as the worker does.
-    pub async fn run<F: Future<Output = ()> + Send + 'static>(
-        self,
-        stop: CancellationToken,
-        on_listening: impl FnOnce(SocketAddr),
-        reload: impl FnOnce(Arc<WorkerInstance<D>>) -> F,
-    ) -> Result<(), StartError> {
-        for problem in [
-            self.unshared_store_warnings(),
-            self.lost_directory_warnings(),
-        ]
-        .concat()
-        {
+    /// Processes events until `stop` is cancelled, then drains.
+    pub async fn run(self, stop: CancellationToken) -> Result<(), StartError> {
+        for problem in self.store_warnings() {
             tracing::warn!(target: log_target::WORKER, hint = problem.hint.as_deref(), "{problem}");
         }
         // The gateway creates the payload directory, and may run as another user.
         let payloads = self.payload_directory().filter(|path| path.exists());
-        let directories = StoreDirectories::inspect(self.history_directory(), payloads);
-        let record_directory = self.id_record_directory().map(Path::to_owned);
-        let worker = Arc::new(WorkerInstance::open(self.plan, stop, None).await?);
-        if let Some(Err(error)) = record_directory.map(|holder| directories.record_in(&holder)) {
-            tracing::warn!(target: log_target::WORKER, %error, "the ids of the history and payload directories cannot be recorded");
+        let directories = StoreDirectories::inspect(None, payloads);
+        let parking = self.parking.directory().map(Path::to_owned);
+        if parking.as_deref().is_some_and(marker::is_lost) {
+            let message = "the store is missing or empty, although it was used before\n\
+                hint: restore the file from a backup, or give up its events by emptying its directory";
+            return Err(StartError::Setting("parking", message));
         }
-        worker.history().configure(self.history);
+        let routes = RouteIndex::new(self.routes);
+        let plan = WorkerPlan {
+            routing: Routing::new(self.destinations, BTreeMap::new(), routes, self.backoff),
+            limits: self.limits,
+            limit_scope: LimitScope::default(),
+            parking: self.parking,
+            payloads: self.payloads,
+            aws_proxy: None,
+        };
+        let worker = Arc::new(WorkerInstance::open(plan, stop, Recorder::default()).await?);
+        if let Some(Err(error)) = parking.as_ref().map(|holder| directories.record_in(holder)) {
+            tracing::warn!(target: log_target::WORKER, %error, "the id of the payload directory cannot be recorded");
+        }
         let mut tasks = JoinSet::new();
         if let Some(at) = self.admin {
-            let mut access = self.access;
-            access.generate_tokens(&self.token_directories);
-            let listener = admin::listen(at, |at| {
-                worker.record_admin_address(at);
-                on_listening(at);
+            let mut access = AdminAccess::default();
+            access.generate_tokens(&TokenDirectories {
+                parking,
+                ..TokenDirectories::default()
             });
-            let listener = listener.await?;
+            let listener = admin::listen(at, |at| worker.record_admin_address(at)).await?;
             let worker = Arc::clone(&worker);
             let access = Arc::new(access);
             tasks.spawn(admin::serve(listener, move |request| {
@@ -242,12 +139,17 @@ impl<D: Deliver> StandaloneWorker<D> {
                 }
             }));
         }
-        tasks.spawn(reload(Arc::clone(&worker)));
-        worker.run_remote(&self.queues).await;
+        let queues = RemoteQueues {
+            events: self.queue,
+            dead_letters: self.dead_letters,
+            separate: BTreeMap::new(),
+            key: self.key,
+            proxy: None,
+        };
+        worker.run_remote(&queues).await;
         // Wait for these tasks, because they share the parking store. The next worker can open it only after they have
         // exited.
         tasks.shutdown().await;
-        worker.history().close().await;
         Ok(())
     }
 }

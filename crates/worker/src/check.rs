@@ -7,7 +7,6 @@ use hookgate_delivery::destination::Deliver as _;
 use hookgate_delivery::parking::ParkingError;
 use hookgate_delivery::parking::backlog::settings::BacklogSettings;
 use hookgate_delivery::processed::Horizon;
-use hookgate_delivery::program;
 use hookgate_destinations::ConfiguredDestination;
 use hookgate_engine::prune;
 use hookgate_parking::any::{AnyParking, ParkingSettings};
@@ -17,9 +16,8 @@ use hookgate_worker_aws::sqs::{QueueSettings, Redrive};
 use crate::assembly::plan::{RemoteQueues, WorkerPlan};
 
 impl WorkerPlan {
-    /// Checks the worker's backends with queues that are reached over the network. `limits` names the table that has
-    /// the key `dead_letters`.
-    pub async fn check_remote(&self, queues: &RemoteQueues, limits: &str) -> Vec<Problem> {
+    /// Checks the worker's backends with queues that are reached over the network.
+    pub async fn check_remote(&self, queues: &RemoteQueues) -> Vec<Problem> {
         let clients = queues.clients().await;
         let mut problems = Vec::new();
         let (has_backlog, parking) = Box::pin(self.check_parking()).await;
@@ -43,12 +41,12 @@ impl WorkerPlan {
                         let (label, key) = if *settings == queues.events {
                             (
                                 "this queue's dead letters".to_owned(),
-                                format!("`{limits}.dead_letters`"),
+                                "`worker.dead_letters`",
                             )
                         } else {
                             (
                                 format!("the dead letters of {}", settings.url),
-                                "its `dead_letters`".to_owned(),
+                                "its `dead_letters`",
                             )
                         };
                         let problem = Problem::mistake(
@@ -165,10 +163,7 @@ impl WorkerPlan {
                 key_path,
                 "the backlog is off, so one destination can delay the others",
             )
-            .hint(format!(
-                "run `{} migrate` after the last worker of an earlier release has stopped",
-                program::name()
-            )),
+            .hint("run `hookgate migrate` after the last worker of an earlier release has stopped"),
             Err(error) => Problem::error(key_path, error.to_string()),
         };
         (false, vec![problem])

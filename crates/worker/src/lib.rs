@@ -1,9 +1,9 @@
-//! Configures, assembles and operates a worker. Both programs use this crate.
+//! Configures, assembles and operates a worker.
 
-pub mod admin;
+mod admin;
 pub mod assembly;
 mod check;
-pub mod cli;
+mod cli;
 pub mod config;
 mod error;
 pub mod hosted;
@@ -12,7 +12,6 @@ mod permissions;
 mod preview;
 mod relay;
 mod relay_process;
-mod reload;
 mod replays;
 mod sample;
 mod store_directories;

@@ -8,7 +8,6 @@ mod failing;
 mod outbox;
 
 use std::net::SocketAddr;
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -25,7 +24,7 @@ use hookgate_destinations::ConfiguredDestination;
 use hookgate_engine::limits::Limits;
 use hookgate_engine::prune;
 use hookgate_engine::telemetry::Telemetry;
-use hookgate_process::admin::AdminAccess;
+use hookgate_process::admin::{AdminAccess, TokenDirectories};
 use outbox::LeasedRow;
 pub(crate) use outbox::Outbox;
 use tokio::task::JoinSet;
@@ -47,8 +46,7 @@ pub(crate) struct Relay {
     pub backoff: Backoff,
     pub admin: SocketAddr,
     pub access: AdminAccess,
-    /// The directory of the configuration file.
-    pub directory: PathBuf,
+    pub token_directories: TokenDirectories,
     pub destinations: Destinations<ConfiguredDestination>,
     pub lanes: Vec<DestinationLimits>,
     pub failing: FailingRows,
@@ -227,7 +225,7 @@ impl Relay {
                 target: log_target::WORKER,
                 destination = name,
                 error,
-                "a destination is paused: its rows wait for `hookgate-worker destinations resume`"
+                "a destination is paused: its rows wait for `hookgate destinations resume`"
             );
         } else {
             tracing::warn!(

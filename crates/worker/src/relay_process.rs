@@ -1,21 +1,24 @@
 //! Runs a relay with its admin listener. A reload replaces the whole relay, once its attempts in progress have ended.
 
 use std::net::SocketAddr;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use hookgate_config::problem::{Problem, Problems};
+use hookgate_config::problem::Problems;
+use hookgate_config::watch::WatchedFiles;
+use hookgate_delivery::log_target;
+use hookgate_engine::pending_reload::PendingReload;
 use hookgate_parking::any::AnyParking;
-use hookgate_process::admin::{AdminAccess, TokenDirectories};
+use hookgate_process::admin::AdminAccess;
 use tokio::signal::unix::Signal;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
 use crate::admin::{self, AdminRoutes};
-use crate::config::reloadable::ReloadableFile;
+use crate::config::relay::reloadable::ReloadableFile;
 use crate::error::StartError;
 use crate::relay::Relay;
-use crate::reload::{Reloadable, Reloader, log_fixed_change, log_problems};
+use crate::watcher::{self, Reload, ReloadIntervals};
 
 /// The state that outlasts reloads.
 struct RelayProcess {
@@ -23,17 +26,30 @@ struct RelayProcess {
     admin: SocketAddr,
     access: AdminAccess,
     stop: CancellationToken,
+    file: Mutex<ReloadableFile>,
+    pending: Arc<PendingReload>,
+    /// The failures of the previous refresh, which are not logged again.
+    failures: Mutex<Vec<String>>,
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+pub(crate) fn log_problems(problems: &Problems) {
+    for problem in problems.iter() {
+        tracing::warn!(target: log_target::WORKER, %problem, hint = problem.hint, "the configuration has a problem");
+    }
 }
 
 impl RelayProcess {
     fn relay(&self) -> Arc<Relay> {
         Arc::clone(&self.current.borrow())
     }
-}
 
-impl Reloadable for Arc<RelayProcess> {
-    fn reload(&self, file: &mut ReloadableFile) -> Result<(), Problems> {
-        let loaded = file.load_relay()?;
+    /// Loads and applies the file. After an error, nothing has changed.
+    fn apply(&self, file: &mut ReloadableFile) -> Result<(), Problems> {
+        let loaded = file.load()?;
         log_problems(&loaded.problems);
         let previous = self.relay();
         let relay = Relay {
@@ -45,7 +61,7 @@ impl Reloadable for Arc<RelayProcess> {
             || relay.access.hosts != self.access.hosts
             || relay.access.token.is_some() != self.access.token.is_some()
         {
-            log_fixed_change("[admin]");
+            tracing::warn!(target: log_target::WORKER, "changes in [admin] take effect at the next start");
         }
         for (name, destination) in &relay.destinations {
             let before = previous.destinations.get(name);
@@ -57,14 +73,57 @@ impl Reloadable for Arc<RelayProcess> {
         previous.stop.cancel();
         Ok(())
     }
+}
 
-    fn rotate(&self, file: &mut ReloadableFile) -> Vec<Problem> {
-        let problems = self.reload(file).err();
-        problems.iter().flat_map(Problems::iter).cloned().collect()
+impl Reload for RelayProcess {
+    type Summary = ();
+
+    fn intervals(&self) -> ReloadIntervals {
+        lock(&self.file).intervals()
     }
 
-    fn count_reload(&self, is_applied: bool) {
-        self.relay().telemetry.reloaded(is_applied);
+    fn changed_files(&self) -> Option<WatchedFiles> {
+        lock(&self.file).changes()
+    }
+
+    fn on_hangup(&self) {
+        tracing::info!(target: log_target::WORKER, "SIGHUP: reading the configuration");
+    }
+
+    fn reload(&self) -> Result<(), String> {
+        let mut file = lock(&self.file);
+        self.apply(&mut file)
+            .map_err(|problems| problems.to_string())?;
+        self.pending.record_applied(&file.files);
+        Ok(())
+    }
+
+    fn report(&self, outcome: Result<(), String>) {
+        match &outcome {
+            Ok(()) => tracing::info!(target: log_target::WORKER, "the configuration was reloaded"),
+            Err(problems) => tracing::error!(
+                target: log_target::WORKER,
+                "the changed configuration was rejected, and the previous one stays active\n{problems}"
+            ),
+        }
+        self.relay().telemetry.reloaded(outcome.is_ok());
+    }
+
+    fn refresh(&self) {
+        let mut file = lock(&self.file);
+        if file.refresh_secrets()
+            && let Err(problems) = self.apply(&mut file)
+        {
+            for problem in problems.iter() {
+                tracing::error!(target: log_target::WORKER, %problem, hint = problem.hint, "a rotated secret has a problem");
+            }
+        }
+        let failures = file.failures();
+        let mut logged = lock(&self.failures);
+        for failure in failures.iter().filter(|failure| !logged.contains(failure)) {
+            tracing::error!(target: log_target::WORKER, "{failure}");
+        }
+        *logged = failures;
     }
 }
 
@@ -77,10 +136,7 @@ pub(crate) async fn run(
     on_listening: impl FnOnce(SocketAddr),
 ) -> Result<(), StartError> {
     let mut access = std::mem::take(&mut relay.access);
-    access.generate_tokens(&TokenDirectories {
-        configuration: Some(relay.directory.clone()),
-        ..TokenDirectories::default()
-    });
+    access.generate_tokens(&relay.token_directories);
     let listener = admin::listen(relay.admin, on_listening).await?;
     relay.stop = stop.child_token();
     let process = Arc::new(RelayProcess {
@@ -88,9 +144,13 @@ pub(crate) async fn run(
         current: watch::Sender::new(Arc::new(relay)),
         access,
         stop,
+        pending: Arc::new(PendingReload::new(&file.path, &file.files)),
+        file: file.into(),
+        failures: Mutex::default(),
     });
     let mut tasks = JoinSet::new();
-    tasks.spawn(Reloader::new(file, Arc::clone(&process)).watch(hangup));
+    let pending = Arc::clone(&process.pending);
+    tasks.spawn(watcher::watch(Arc::clone(&process), pending, hangup));
     let admin_process = Arc::clone(&process);
     tasks.spawn(admin::serve(listener, move |request| {
         let process = Arc::clone(&admin_process);

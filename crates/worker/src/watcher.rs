@@ -1,4 +1,4 @@
-//! The loop that decides when `hookgate serve` and `hookgate-worker run` reload their configuration.
+//! The loop that decides when `hookgate serve` and `hookgate relay` reload their configuration.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -4,6 +4,7 @@ use std::io::Write;
 
 use hookgate_service::CheckScope;
 use hookgate_settings::Role;
+use hookgate_worker::hosted::commands::RelayConfig;
 
 use super::{ConfigFile, EXIT_CONFIG, EXIT_OK};
 
@@ -35,7 +36,10 @@ pub(super) fn run(check: &CheckCommand, out: &mut dyn Write) -> u8 {
     } else {
         CheckScope::Online
     };
-    let mut problems = hookgate_service::check_role(&check.file.config, scope, check.role);
+    let mut problems = match RelayConfig::find(&check.file.config) {
+        Some(relay) => relay.check(check.offline, check.live),
+        None => hookgate_service::check_role(&check.file.config, scope, check.role),
+    };
     problems.escalate();
     let _ = if check.json {
         writeln!(out, "{}", problems.to_json())

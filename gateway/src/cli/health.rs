@@ -9,12 +9,13 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use hookgate_listeners::client::{self, ClientError};
+use hookgate_worker::hosted::commands::RelayConfig;
 use http::StatusCode;
 use serde_json::Value;
 use tokio::time::timeout;
 
-use super::EXIT_FAILED;
 use super::admin_client::{AdminAddress, AdminClient, AdminClientError, exit_code, runtime};
+use super::{EXIT_FAILED, worker};
 
 /// Timeout for the gateway's response. It is shorter than the default timeout of health checks (5 s in ECS).
 const TIMEOUT: Duration = Duration::from_secs(3);
@@ -57,6 +58,14 @@ enum HealthError {
 /// Returns exit code 0 if the gateway is ready and 1 otherwise. Container engines accept no other codes from a health
 /// check.
 pub(super) fn run(command: &HealthCommand, out: &mut dyn Write, err: &mut dyn Write) -> u8 {
+    if let Some(relay) = command.admin.config().and_then(RelayConfig::find) {
+        let result = if command.json {
+            Err(worker::no_json())
+        } else {
+            relay.check_liveness(out)
+        };
+        return worker::exit_code(result, err).min(EXIT_FAILED);
+    }
     let result = if command.live {
         check_liveness(&command.admin, out)
     } else {

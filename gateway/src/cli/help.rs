@@ -38,6 +38,19 @@ Exit codes:
   1   the gateway could not start, or a second signal stopped it
   78  configuration error (`hookgate check` lists every problem)";
 
+pub(super) const RELAY: &str = "\
+`check`, `migrate`, `health` and `destinations` accept a relay's file too.
+
+Examples:
+  hookgate migrate --config relay.toml
+  hookgate check --config relay.toml
+  hookgate relay
+
+Exit codes:
+  0   stopped by a signal
+  1   failure
+  78  configuration error";
+
 pub(super) const CHECK: &str = "\
 Examples:
   hookgate check

@@ -48,7 +48,7 @@ mod tests {
     use crate::cli::Cli;
 
     /// The commands that report nothing, each with its actual job.
-    const COMMANDS_WITHOUT_JSON: [(&str, &str); 10] = [
+    const COMMANDS_WITHOUT_JSON: [(&str, &str); 11] = [
         ("completions", "prints a shell script"),
         ("destinations statements", "prints SQL"),
         ("history export", "always writes JSON"),
@@ -58,6 +58,7 @@ mod tests {
         ("plugin new", "writes files, with instructions for a person"),
         ("queue keys new", "prints shell commands"),
         ("record", "runs a proxy, and writes JSON files"),
+        ("relay", "runs until it is stopped"),
         ("serve", "runs the gateway, and has `--log-format json`"),
     ];
 

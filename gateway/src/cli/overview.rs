@@ -9,6 +9,7 @@ Set up and run:
   init          Create a configuration and secrets for one provider and your application
   check         Check a configuration and its plugins, secrets and backends
   serve         Receive webhooks and deliver their events
+  relay         Publish the rows of a PostgreSQL outbox table
   providers     List the available providers
 
 Find out what happened:

@@ -41,7 +41,7 @@ output "operator_configuration" {
 }
 
 output "worker_parked_configuration" {
-  description = "The configuration for `hookgate-worker parked` and `replay`."
+  description = "The configuration for `hookgate parked`."
   value       = module.hookgate.worker_parked_configuration
 }
 
@@ -72,6 +72,6 @@ output "history_security_group_id" {
 
 # The upgrade steps in docs/operations/aws.md use this output.
 output "migrate_tasks" {
-  description = "Inputs for `aws ecs run-task --cli-input-json` that run `hookgate-worker migrate`."
+  description = "Inputs for `aws ecs run-task --cli-input-json` that run `hookgate migrate`."
   value       = module.hookgate.migrate_tasks
 }

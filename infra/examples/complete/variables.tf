@@ -25,8 +25,9 @@ variable "image" {
 }
 
 variable "worker_image" {
-  description = "The worker's container image, pinned by tag or digest."
+  description = "The image of `hookgate` for the workers, pinned by tag or digest. Default: `image`."
   type        = string
+  default     = null
 }
 
 variable "repository_arns" {

@@ -11,7 +11,7 @@ locals {
   # operator can keep a copy beside the configuration.
   ca_source = local.has_bundle ? "env:${local.ca_variable}" : "rds-global-bundle.pem"
 
-  # RDS rotates the password. The programs therefore fetch it themselves, because ECS reads a secret only when it starts
+  # RDS rotates the password. The processes therefore fetch it themselves, because ECS reads a secret only when it starts
   # a task.
   database = local.uses_rds ? {
     url      = "postgres://${var.rds.user}@${var.rds.host}:${var.rds.port}/${var.rds.database}?sslmode=verify-full&sslrootcert=${local.ca_source}"

@@ -44,7 +44,7 @@ resource "aws_dynamodb_table" "this" {
 }
 
 # Turns the backlog on in a new table. An existing table may still be used by workers of a release without a backlog, so
-# it gets "false". `hookgate-worker migrate` writes another item, `enabled`, which takes precedence over this one.
+# it gets "false". `hookgate migrate` writes another item, `enabled`, which takes precedence over this one.
 resource "aws_dynamodb_table_item" "backlog_default" {
   # Unlike `name`, `id` is unknown while the table is being replaced, so the item is replaced with it.
   table_name = aws_dynamodb_table.this.id

@@ -4,22 +4,18 @@ output "problems" {
 }
 
 output "gateway" {
-  description = "The entries of hookgate.toml and the gateways' secrets, for `settings` in modules/configuration."
+  description = "The entries of the gateways' configuration, and their secrets, for `settings` in modules/configuration."
   value = {
-    entries    = [for entry in local.entries : entry if var.has_api || entry.role != "worker"]
+    entries    = [for entry in local.entries : entry if contains(["gateway", "both"], entry.role) || (var.has_api && entry.role == "worker")]
     variables  = local.variables.gateway
     references = local.references.gateway
   }
 }
 
 output "worker" {
-  description = "The entries of worker.toml, and the workers' secrets, destinations and databases, for `settings` in modules/worker."
+  description = "The entries of the workers' and the relay's configurations, and their secrets, destinations and databases, for `settings` in modules/worker."
   value = {
-    # worker.toml has the keys of `[worker]` in `[queue]`.
-    entries = [
-      for entry in local.entries : merge(entry, entry.table == "worker" ? { table = "queue", header = "[queue]" } : {})
-      if entry.role != "gateway"
-    ]
+    entries = [for entry in local.entries : entry if entry.role != "gateway"]
     # An operator's commands need each destination's name, but never connect to it.
     operator_entries = concat(
       [for node in local.destinations : { table = node.name, header = "[${node.name}]", key = "url", value = "\"https://unused.invalid\"" }],

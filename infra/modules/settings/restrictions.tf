@@ -18,12 +18,11 @@ locals {
     { keys = "store\\.dynamodb\\.table", hint = "use `claims_table_name`." },
     { keys = "store\\.redis\\.wait_replicas", hint = "use `redis.wait_replicas`." },
     { keys = "store\\.redis\\.(nodes|cluster|sentinel_master|sentinel_password|username|password)", hint = "use `store = \"redis\"` and `redis`. The module creates the server and connects to it." },
-    { keys = "queue\\.(kind|path|embedded|listen|sqs\\.url|url|dead_letters|region|endpoint|access_key|secret)|worker\\.dead_letters", hint = "the module creates the SQS queues. Configure them with `name`, `retention_seconds`, `dead_letter_retention_seconds`, `max_receive_count` and `visibility_timeout_seconds`." },
+    { keys = "queue\\.(kind|path|embedded|listen|sqs\\.url)|worker\\.dead_letters", hint = "the module creates the SQS queues. Configure them with `name`, `retention_seconds`, `dead_letter_retention_seconds`, `max_receive_count` and `visibility_timeout_seconds`." },
     { keys = "queue\\.max_message", hint = "remove it. The module sets it to the limit of its queues. Larger events go to the payload store." },
-    { keys = "queue\\.(sqs\\.)?separate", hint = "use `separate_queues`." },
+    { keys = "queue\\.sqs\\.separate", hint = "use `separate_queues`." },
     { keys = "queue\\.pressure\\.(high|low)_water", hint = "use `pressure.KEY`, from which an alarm is derived." },
-    { keys = "queue\\.(visibility|max_in_flight|max_bytes|unmatched)", hint = "use `settings.worker.KEY`, as in hookgate.toml." },
-    { keys = "(queue|worker)\\.drain", hint = "use `worker.drain_seconds`." },
+    { keys = "worker\\.drain", hint = "use `worker.drain_seconds`." },
     { keys = "aws\\.(region|endpoint)", hint = "remove it. The tasks use the region of the AWS provider, where their resources are." },
     { keys = "tenants\\.[^.]+\\.limits\\.scope", hint = "use `limits.scope`, which applies to all tenants." },
     { keys = "(tenants\\.[^.]+\\.)?destinations\\.[^.]+\\.merge\\.(duckdb|program)", hint = "use `database` or `merge.stage`. Fargate tasks have neither DuckDB nor a durable disk." },
@@ -34,15 +33,11 @@ locals {
     { keys = "outbox\\.(database|poll)", hint = "use `worker.relay.KEY`." },
   ]
 
-  worker_toml_keys = [for pattern, key in local.keys : replace(replace(pattern, ".", "\\."), "*", "[^.]+") if lookup(key, "only in worker.toml", false)]
-
   # These keys do not match the other variables.
   conflicting = concat(
     [
       for rule in [
         { applies = !var.has_api, keys = "api", hint = "set the variable `api`, which turns the management API on." },
-        { applies = !var.has_api, keys = "(tenants\\.[^.]+\\.)?destinations\\.[^.]+\\.transform(_options)?", hint = "set `api`, so that the workers run `hookgate serve --role worker`, or use `template`." },
-        { applies = var.has_api, keys = join("|", local.worker_toml_keys), hint = "remove it. With `api`, the workers read hookgate.toml, which does not have this key." },
         { applies = !var.has_history, keys = "history", hint = "set the variable `history`, which turns the history on." },
         { applies = var.has_history, keys = "databases\\.history\\.(url|password)", hint = "use `history.database.KEY`." },
         { applies = var.has_rds, keys = "aws\\.secret_refresh", hint = "use `secret_refresh_seconds`, which is compared with the rotation of the history's password." },
@@ -62,7 +57,7 @@ locals {
   restrictions_of = {
     for key in local.given : key.name => concat(
       [for rule in concat(local.reserved, local.conflicting) : replace(rule.hint, "KEY", reverse(key.path)[0]) if length(regexall("^(${rule.keys})(\\.|$)", key.name)) > 0],
-      key.role == "worker" && var.worker == null ? ["set `worker`. Only workers use this key."] : [],
+      contains(["worker", "relay"], key.role) && var.worker == null ? ["set `worker`. Only workers use this key."] : [],
     )
   }
 }

@@ -1,4 +1,4 @@
-# The requirements for values. The programs check the rest, such as the units of durations.
+# The requirements for values. The program checks the rest, such as the units of durations.
 
 locals {
   json_strings = "\\[(${local.json_string},?)*\\]"

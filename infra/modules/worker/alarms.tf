@@ -211,7 +211,7 @@ locals {
       minutes    = 5
       missing    = "notBreaching"
       expression = "behind"
-      metrics    = { behind = [var.metrics_namespace, local.has_api ? "hookgate_history_behind" : "hookgate_worker_history_behind", "Maximum", local.service] }
+      metrics    = { behind = [var.metrics_namespace, "hookgate_history_behind", "Maximum", local.service] }
     }
     worker-history-lost = {
       page       = "history-lost"
@@ -220,7 +220,7 @@ locals {
       minutes    = 1
       missing    = "notBreaching"
       expression = "lost"
-      metrics    = { lost = [var.metrics_namespace, local.has_api ? "hookgate_history_lost_total" : "hookgate_worker_history_lost_total", "Sum", local.service] }
+      metrics    = { lost = [var.metrics_namespace, "hookgate_history_lost_total", "Sum", local.service] }
     }
     worker-history-removed-early = {
       page       = "history-removed-early"
@@ -229,7 +229,7 @@ locals {
       minutes    = 1
       missing    = "notBreaching"
       expression = "removed"
-      metrics    = { removed = [var.metrics_namespace, local.has_api ? "hookgate_history_removed_early_total" : "hookgate_worker_history_removed_early_total", "Sum", local.service] }
+      metrics    = { removed = [var.metrics_namespace, "hookgate_history_removed_early_total", "Sum", local.service] }
     }
   }
 

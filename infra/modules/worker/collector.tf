@@ -34,16 +34,12 @@ locals {
   }
 
   history_metrics = {
-    "" = ["hookgate_worker_history_behind", "hookgate_worker_history_lost_total", "hookgate_worker_history_removed_early_total"]
+    "" = ["hookgate_history_behind", "hookgate_history_lost_total", "hookgate_history_removed_early_total"]
   }
 
-  # These replace `history_metrics`, because `hookgate serve` reports the history under the gateway's names. The backlog
-  # metrics without the label `destination` cover the destinations of the API's tenants.
+  # The backlog metrics without the label `destination` cover the destinations of the API's tenants.
   api_metrics = {
     "" = [
-      "hookgate_history_behind",
-      "hookgate_history_lost_total",
-      "hookgate_history_removed_early_total",
       "hookgate_control_unreachable",
       "hookgate_control_snapshot_stale",
       "hookgate_control_tenants_unreadable",
@@ -94,7 +90,8 @@ locals {
       for label, names in local.metrics : label => concat(
         names,
         var.payloads == null ? [] : lookup(local.payload_metrics, label, []),
-        local.has_api ? lookup(local.api_metrics, label, []) : var.history == null ? [] : lookup(local.history_metrics, label, []),
+        var.history == null ? [] : lookup(local.history_metrics, label, []),
+        local.has_api ? lookup(local.api_metrics, label, []) : [],
       )
     }
     relay = local.relay_metrics

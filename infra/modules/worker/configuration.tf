@@ -1,28 +1,17 @@
-# Renders the configurations of the worker and the relay as TOML that `hookgate-worker check` accepts.
+# Renders the configurations of the worker and the relay as TOML that `hookgate check` accepts.
 
 locals {
   # A JSON string, number, boolean or list of strings is also valid TOML.
   lines = { for section, values in local.sections : section => [for key, value in values : "${key} = ${jsonencode(value)}" if value != null] }
 
   sections = {
-    queue = merge(
-      {
-        url          = var.queue_url
-        dead_letters = var.dead_letter_url
-        region       = local.region
-        drain        = "${var.drain_seconds}s"
-      },
-      var.queue,
-    )
-    retry = var.retry
-    parking = {
-      table  = module.parking.table
-      region = local.region
-    }
-    # Only the task's own containers need the admin listener.
-    admin = { listen = "127.0.0.1:${var.admin_port}" }
-
-    limits = { scope = var.limit_scope }
+    queue       = { kind = "sqs" }
+    "queue.sqs" = { url = var.queue_url }
+    aws         = { region = local.region }
+    limits      = { scope = var.limit_scope }
+    worker      = merge(var.queue, { dead_letters = var.dead_letter_url, drain = "${var.drain_seconds}s", admin_listen = local.admin_listen })
+    retry       = var.retry
+    parking     = { table = module.parking.table, region = local.region }
   }
 
   # Attributes of a destination that are tables or may name a secret, and therefore cannot be written as JSON.
@@ -113,8 +102,6 @@ locals {
   # An attribute cannot be either a string or a list, so `sources` and `types` stand for the lists.
   routes = [for route in var.routes : [for key, value in route : "${lookup({ sources = "source", types = "type" }, key, key)} = ${jsonencode(value)}" if value != null]]
 
-  order = ["queue", "retry", "parking", "admin", "limits"]
-
   # The names of the destinations and databases that each service uses. `declared_for` omits those of `settings`.
   relayed    = flatten(var.relay[*].to)
   routed     = flatten([var.routes[*].to, var.settings.routed])
@@ -131,7 +118,7 @@ locals {
     ))
   }
 
-  # Everything but the sections in `order` and the history. Those contain URLs that a first plan does not know.
+  # Everything but `sections`, the separate queues and the history. Those contain URLs that a first plan does not know.
   bodies = {
     for service, names in local.declared_for : service => concat(
       [for name in local.databases_of[service] : "[databases.${name}]\n${join("\n", local.database_lines[name])}\n"],
@@ -140,10 +127,12 @@ locals {
     )
   }
 
-  tomls = merge({ worker = module.toml["worker"].toml }, { for relay in var.relay[*] : "relay" => module.toml["relay"].toml })
-  toml  = local.has_api ? var.api_configuration.toml : local.tomls.worker
+  tomls = merge(
+    { worker = local.has_api ? var.api_configuration.toml : module.toml["worker"].toml },
+    { for relay in var.relay[*] : "relay" => module.toml["relay"].toml },
+  )
 
-  # `parked_toml` omits the secret references, because `hookgate-worker parked` on an operator's machine connects to
+  # `parked_toml` omits the secret references, because `hookgate parked` on an operator's machine connects to
   # neither destinations nor databases. A database's `url` is required, so it gets a placeholder. The history keeps its
   # references, because `parked skip` and `parked drop` record there which events they remove. The payload store is
   # omitted, because only workers read and delete its objects.
@@ -155,16 +144,20 @@ locals {
 
   separate_tables = [
     for name, queue in var.separate_queues :
-    "[queue.separate.${name}]\nurl = ${jsonencode(queue.url)}\ndead_letters = ${jsonencode(queue.dead_letter_url)}\n"
+    "[queue.sqs.separate.${name}]\nurl = ${jsonencode(queue.url)}\ndead_letters = ${jsonencode(queue.dead_letter_url)}\n"
   ]
 
-  tables = { for section in local.order : section => length(local.lines[section]) > 0 ? "[${section}]\n${join("\n", local.lines[section])}\n" : "" }
-  heads  = concat(compact([for section in local.order : local.tables[section]]), local.separate_tables, var.history[*].toml)
+  tables = { for section, lines in local.lines : section => length(lines) > 0 ? "[${section}]\n${join("\n", lines)}\n" : "" }
   tails  = [for lines in local.routes : "[[routes]]\n${join("\n", lines)}\n"]
+
+  # With the API, the gateways' configuration has its own version of `heads`, and includes `worker_tables`.
+  heads         = concat(compact([for section in ["queue", "queue.sqs", "aws", "limits"] : local.tables[section]]), local.separate_tables, var.history[*].toml)
+  worker_tables = compact([for section in ["worker", "retry", "parking"] : local.tables[section]])
+  shared_toml   = join("\n", concat(local.worker_tables, local.bodies.worker))
 
   relay_heads = compact(concat(
     [for relay in var.relay[*] : "[outbox]\n${join("\n", [for key in ["database", "poll"] : "${key} = ${jsonencode(relay[key])}" if relay[key] != null])}\n"],
-    [local.tables.retry, local.tables.admin],
+    [local.tables.retry, "[admin]\nlisten = ${jsonencode(local.admin_listen)}\n"],
   ))
 
   # Each service receives only the secrets that its configuration refers to.

@@ -34,7 +34,7 @@ locals {
       networkConfiguration = {
         awsvpcConfiguration = { subnets = var.task_subnet_ids, securityGroups = local.security_groups_of[service], assignPublicIp = "DISABLED" }
       }
-      overrides = { containerOverrides = [{ name = service, command = ["migrate", "--config", service == "worker" ? local.worker_config_argument : "env:WORKER_CONFIG"] }] }
+      overrides = { containerOverrides = [{ name = service, command = ["migrate", "--config", local.config_arguments[service]] }] }
     }) if service == "worker" || length(names) > 0
   }
 }

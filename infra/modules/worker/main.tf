@@ -3,7 +3,7 @@
 # Any number of tasks can run concurrently, because they park failed events in a shared table. Tasks accept no inbound
 # connections. The admin listener is on the loopback interface, for the health check and the collector.
 #
-# On SIGTERM, a task stops receiving messages, continues in-flight events for `queue.drain`, and releases unfinished
+# On SIGTERM, a task stops receiving messages, continues in-flight events for `worker.drain`, and releases unfinished
 # messages to the queue. The stop timeout must be longer than that, and Fargate allows at most 120 s.
 
 data "aws_caller_identity" "this" {}
@@ -17,11 +17,16 @@ locals {
 
   # What differs between the tasks of the worker and those of the optional relay.
   services = merge(
-    { worker = { name = local.service_name, command = "run", stop_seconds = var.stop_timeout_seconds } },
-    { for relay in var.relay[*] : "relay" => { name = local.relay_name, command = "relay", stop_seconds = local.relay_stop_seconds } },
+    { worker = { name = local.service_name, command = ["serve", "--role", "worker"], stop_seconds = var.stop_timeout_seconds } },
+    { for relay in var.relay[*] : "relay" => { name = local.relay_name, command = ["relay"], stop_seconds = local.relay_stop_seconds } },
   )
 
-  # Time allowed for releasing unfinished messages after `queue.drain`. At most `max_in_flight` messages are released,
+  config_arguments = { worker = local.api_object == null ? "env:HOOKGATE_CONFIG" : local.api_object.url, relay = "env:HOOKGATE_CONFIG" }
+
+  # Only the task's own containers need the admin listener.
+  admin_listen = "127.0.0.1:${var.admin_port}"
+
+  # Time allowed for releasing unfinished messages after `worker.drain`. At most `max_in_flight` messages are released,
   # one at a time.
   give_back_seconds = 10
   stop_seconds      = var.drain_seconds + local.give_back_seconds
@@ -50,7 +55,7 @@ locals {
       name        = key
       image       = var.image
       essential   = true
-      command     = [service.command, "--config", "env:WORKER_CONFIG"]
+      command     = concat(["--log-format", "json"], service.command, ["--config", local.config_arguments[key]])
       user        = "65532:65532"
       stopTimeout = service.stop_seconds
       ulimits     = [{ name = "nofile", softLimit = 65536, hardLimit = 65536 }]
@@ -62,7 +67,8 @@ locals {
       )
       environment = concat(
         [
-          { name = "WORKER_CONFIG", value = local.tomls[key] },
+          # Nothing reads the digest. It forces new tasks when a setting changes that running workers cannot reload.
+          key == "worker" && local.api_object != null ? { name = "HOOKGATE_SECTIONS_DIGEST", value = local.api_object.sections_digest } : { name = "HOOKGATE_CONFIG", value = local.tomls[key] },
           { name = "HOOKGATE_LOG", value = var.log_filter },
         ],
         [for name, value in var.environment : { name = name, value = value } if key == "worker"],
@@ -70,7 +76,7 @@ locals {
       secrets = local.container_secrets[key]
       # Checks only that the process is alive. A restart would not fix an unreachable queue.
       healthCheck = {
-        command     = ["CMD", "/hookgate-worker", "health", "--config", "env:WORKER_CONFIG"]
+        command     = ["CMD", "/hookgate", "health", "--live", "--admin", local.admin_listen]
         interval    = 10
         timeout     = 5
         retries     = 3
@@ -170,7 +176,7 @@ resource "aws_ecs_task_definition" "this" {
 
     precondition {
       condition     = var.stop_timeout_seconds > local.stop_seconds
-      error_message = "A stop timeout of ${var.stop_timeout_seconds} s would kill workers that are still draining. It must exceed ${local.stop_seconds} s: queue.drain (${var.drain_seconds} s) + ${local.give_back_seconds} s for releasing messages.\nhint: raise stop_timeout_seconds (Fargate allows 120 s), or lower drain_seconds."
+      error_message = "A stop timeout of ${var.stop_timeout_seconds} s would kill workers that are still draining. It must exceed ${local.stop_seconds} s: drain_seconds (${var.drain_seconds} s) + ${local.give_back_seconds} s for releasing messages.\nhint: raise stop_timeout_seconds (Fargate allows 120 s), or lower drain_seconds."
     }
 
     precondition {

@@ -1,10 +1,10 @@
 output "toml" {
-  description = "The deployed worker configuration. Save it to a file to validate it with `hookgate-worker check --config FILE`. With `api`, it is the gateways' configuration."
-  value       = local.toml
+  description = "The deployed worker configuration. Save it to a file to validate it with `hookgate check --role worker --config FILE`. With `api`, it is the gateways' configuration."
+  value       = local.tomls.worker
 }
 
 output "parked_toml" {
-  description = "The worker configuration without secrets. Together with `operator_policy`, it is sufficient for `hookgate-worker parked`, `replay`, and `destinations pause` and `resume`."
+  description = "The worker configuration without secrets. Together with `operator_policy`, it is sufficient for `hookgate parked`, and `destinations pause` and `resume`."
   value       = module.toml["parked"].toml
 }
 
@@ -99,7 +99,7 @@ output "relay_task_policy" {
 }
 
 output "migrate_tasks" {
-  description = "Inputs for `aws ecs run-task --cli-input-json` that run `hookgate-worker migrate`, keyed by `worker` and, with a relay, `relay`. The worker's task also turns the backlog on."
+  description = "Inputs for `aws ecs run-task --cli-input-json` that run `hookgate migrate`, keyed by `worker` and, with a relay, `relay`. The worker's task also turns the backlog on."
   value       = local.migrate_tasks
 }
 

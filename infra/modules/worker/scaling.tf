@@ -18,7 +18,7 @@ locals {
 
   # A key of `settings` replaces that of `queue`. 100 is the worker's default.
   max_in_flight = coalesce(
-    one([for entry in var.settings.entries : tonumber(entry.value) if entry.table == "queue" && entry.key == "max_in_flight"]),
+    one([for entry in var.settings.entries : tonumber(entry.value) if entry.table == "worker" && entry.key == "max_in_flight"]),
     var.queue.max_in_flight,
     100,
   )

@@ -52,7 +52,7 @@ variable "cluster_name" {
 }
 
 variable "image" {
-  description = "The worker's container image, pinned by an immutable tag or a digest."
+  description = "The image of `hookgate` that the workers and the relay run, pinned by an immutable tag or a digest. With `api`, the workers run `api.image` instead."
   type        = string
 
   validation {
@@ -143,7 +143,7 @@ variable "separate_queues" {
 }
 
 variable "destinations" {
-  description = "Destinations, keyed by name. The attributes are the keys of `[destinations.NAME]` in docs/reference/configuration.md, except that `url` and `oauth2.token_url` must use HTTPS on port 443, every secret and certificate is the name of an environment variable, without `env:`, `secret_url` names a secret that holds the `url`, `proxy` is `http://HOST:PORT` or such a name, `transform` needs `api` and is a built-in one, and `merge` needs `database` or a `stage` in S3. `routes` and `relay.to` decide which service delivers to a destination."
+  description = "Destinations, keyed by name. The attributes are the keys of `[destinations.NAME]` in docs/reference/configuration.md, except that `url` and `oauth2.token_url` must use HTTPS on port 443, every secret and certificate is the name of an environment variable, without `env:`, `secret_url` names a secret that holds the `url`, `proxy` is `http://HOST:PORT` or such a name, `transform` is a built-in one, and `merge` needs `database` or a `stage` in S3. `routes` and `relay.to` decide which service delivers to a destination."
   type = map(object({
     url                     = optional(string)
     secret_url              = optional(string)
@@ -285,11 +285,6 @@ variable "destinations" {
   }
 
   validation {
-    condition     = length([for name, destination in var.destinations : name if destination.transform != null && var.api == null]) == 0
-    error_message = "These destinations have a `transform`, which `hookgate-worker` cannot run: ${join(", ", [for name, destination in var.destinations : name if destination.transform != null && var.api == null])}.\nhint: set `api`, so that the workers run `hookgate serve --role worker`, or use `template`."
-  }
-
-  validation {
     condition     = length([for name, destination in var.destinations : name if(destination.transform != null || destination.transform_options != null) && !can(regex("^(redact|split)$", destination.transform))]) == 0
     error_message = "These destinations need a built-in `transform`: ${join(", ", [for name, destination in var.destinations : name if(destination.transform != null || destination.transform_options != null) && !can(regex("^(redact|split)$", destination.transform))])}.\nhint: use \"redact\" or \"split\". The module does not install WebAssembly files."
   }
@@ -393,7 +388,7 @@ variable "history" {
 }
 
 variable "api" {
-  description = "Makes the workers deliver for the tenants of the management API too. They then run `hookgate serve --role worker` from the gateways' `image`, with `api_configuration`. `encryption_keys` are names in `secret_arns`. Default: the workers run `hookgate-worker`."
+  description = "Makes the workers deliver for the tenants of the management API too. They then run the gateways' `image`, with `api_configuration`. `encryption_keys` are names in `secret_arns`. Default: the workers have a configuration of their own."
   type        = object({ image = string, encryption_keys = list(string) })
   default     = null
 }
@@ -415,7 +410,7 @@ variable "api_configuration" {
 }
 
 variable "relay" {
-  description = "Runs a second service, `NAME-relay`, which publishes the outbox of `database` to the HTTP and SQS destinations named in `to`. It has the worker's image, task size, `retry` settings, security group and log groups. Default: no relay."
+  description = "Runs a second service, `NAME-relay`, which publishes the outbox of `database` to the HTTP and SQS destinations named in `to`. It runs `image`, and has the worker's task size, `retry` settings, security group and log groups. Default: no relay."
   type = object({
     database           = string
     to                 = list(string)
@@ -576,7 +571,7 @@ variable "retry" {
 }
 
 variable "drain_seconds" {
-  description = "Grace period for in-flight events after SIGTERM (`queue.drain`)."
+  description = "Grace period for in-flight events after SIGTERM (`worker.drain`)."
   type        = number
   default     = 25
 }

@@ -318,7 +318,7 @@ module "worker" {
   task_subnet_ids     = [aws_subnet.this.id]
   cluster_arn         = aws_ecs_cluster.this.arn
   cluster_name        = aws_ecs_cluster.this.name
-  image               = "registry.example/hookgate-worker:1.0.0"
+  image               = "registry.example/hookgate:1.0.0"
   collector_image     = "registry.example/collector:1.0.0"
   queue_url           = module.queue.url
   queue_arn           = module.queue.arn
@@ -342,7 +342,7 @@ module "worker" {
   destinations = {
     shop = { url = "https://shop.example/events", secrets = ["SHOP_SIGNING_SECRET"], allow_private = true, breaker_failures = 3, breaker_rest = "500ms" }
 
-    # These two receive no events. They give `hookgate-worker check` every HTTP setting, with values that need escaping
+    # These two receive no events. They give `hookgate check` every HTTP setting, with values that need escaping
     # in TOML. Their names must sort after `shop`, because runbook.py cuts the configuration off there.
     with-basic-auth = {
       url            = "https://basic.example/events"
@@ -421,7 +421,7 @@ module "api_worker" {
   task_subnet_ids     = [aws_subnet.this.id]
   cluster_arn         = aws_ecs_cluster.this.arn
   cluster_name        = aws_ecs_cluster.this.name
-  image               = "registry.example/hookgate-worker:1.0.0"
+  image               = "registry.example/hookgate:1.0.0"
   collector_image     = "registry.example/collector:1.0.0"
   queue_url           = module.queue.url
   queue_arn           = module.queue.arn
@@ -484,6 +484,10 @@ output "operator_configuration" {
 
 output "worker_parked_configuration" {
   value = module.worker.parked_toml
+}
+
+output "worker_migrate_task" {
+  value = module.worker.migrate_tasks.worker
 }
 
 output "worker_operator_policy" {

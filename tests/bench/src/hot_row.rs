@@ -49,8 +49,8 @@ async fn install(sql: &Sql, (is_locked, work): (bool, u32)) -> Result<()> {
     Ok(())
 }
 
-async fn run_round(sql: &Sql, [gateway, program]: [&str; 2], totals: &mut Totals) -> Result<()> {
-    let queue = Queue::start(gateway, ROUND_EVENTS, ROUND_EVENTS).await?;
+async fn run_round(sql: &Sql, program: &str, totals: &mut Totals) -> Result<()> {
+    let queue = Queue::start(program, ROUND_EVENTS, ROUND_EVENTS).await?;
     let destination_config = format!(
         "databases.a.url = '{}'\ndatabases.a.max_connections = 10\ndestinations.a = {{ database = 'a', function = 'sell' }}",
         sql.url
@@ -79,7 +79,7 @@ async fn run_round(sql: &Sql, [gateway, program]: [&str; 2], totals: &mut Totals
 
 /// Runs the variants in alternating rounds and prints the medians.
 #[tokio::main]
-pub async fn compare(programs: [&str; 2]) -> Result<()> {
+pub async fn compare(program: &str) -> Result<()> {
     let server = Postgres::start("", &[])?;
     let sql = server.database().await?;
     DatabaseSettings::from_url(&sql.url)?.migrate().await?;
@@ -88,7 +88,7 @@ pub async fn compare(programs: [&str; 2]) -> Result<()> {
         eprintln!("turn {number} of {ROUNDS}");
         for (variant, totals) in VARIANTS.into_iter().zip(&mut all_totals) {
             install(&sql, variant).await?;
-            run_round(&sql, programs, totals).await?;
+            run_round(&sql, program, totals).await?;
             totals.deadlocks += server
                 .log()
                 .iter()

@@ -102,9 +102,9 @@ const USAGE: &str = "ladder end-to-end HOOKGATE QHOOK ROUNDS OUTPUT.json, ladder
     ladder load|load-a ADDRESS RATE SECONDS CONNECTIONS SIGNED, ladder redis MS, ladder aws MS, \
     ladder crowd ADDRESS RATE SECONDS CONNECTIONS SIGNED, ladder busy THOUSANDTHS SECONDS, \
     ladder silent, ladder endless-plugin FILE, ladder fsync DIRECTORY, ladder queue HOOKGATE DEPTH, \
-    ladder worker HOOKGATE WORKER.., ladder backlog HOOKGATE WORKER DEPTH, \
-    ladder poison HOOKGATE WORKER SVG, ladder parked HOOKGATE WORKER.., ladder postgres HOOKGATE WORKER.., \
-    ladder hot-row HOOKGATE WORKER, ladder single HOOKGATE WORKER, ladder builds HOOKGATE.., ladder reshape HOOKGATE REDACT.wasm ROUNDS, \
+    ladder worker HOOKGATE.., ladder backlog HOOKGATE DEPTH, \
+    ladder poison HOOKGATE SVG, ladder parked HOOKGATE.., ladder postgres HOOKGATE.., \
+    ladder hot-row HOOKGATE, ladder single HOOKGATE, ladder builds HOOKGATE.., ladder reshape HOOKGATE REDACT.wasm ROUNDS, \
     ladder tracing HOOKGATE.., \
     ladder isolation HOOKGATE, ladder drain HOOKGATE EVENTS, ladder history-ingest HOOKGATE, ladder history-search HOOKGATE EVENTS, \
     ladder large HOOKGATE [DIRECTORY], ladder control HOOKGATE TENANTS, ladder console HOOKGATE sqlite|postgres EVENTS TENANTS";
@@ -197,8 +197,8 @@ fn measure(arguments: &[&str]) -> queue::Result<()> {
             deep_queue::measure(gateway, parse_number(depth), Fill::Deliveries)
         }
         ["queue", gateway, depth] => queue::measure(gateway, parse_number(depth)),
-        ["worker", gateway, ref workers @ ..] => worker::measure_throughput(gateway, workers),
-        ["single", gateway, worker] => single::compare(gateway, worker),
+        ["worker", gateway, ..] => worker::measure_throughput(gateway, &arguments[1..]),
+        ["single", gateway] => single::compare(gateway),
         ["builds", ref gateways @ ..] => single::compare_builds(gateways),
         ["isolation", gateway] => isolation::measure_outages(gateway),
         ["control", gateway, tenants] => control::measure(gateway, parse_number(tenants)),
@@ -216,13 +216,11 @@ fn measure(arguments: &[&str]) -> queue::Result<()> {
         ["drain", gateway, events] => {
             isolation::measure_large_backlog(gateway, parse_number(events))
         }
-        ["backlog", gateway, worker, depth] => {
-            worker::measure_backlog(gateway, worker, parse_number(depth))
-        }
-        ["poison", gateway, worker, plot] => parking::measure_poison(gateway, worker, plot),
-        ["parked", gateway, ref workers @ ..] => parking::measure_large_key(gateway, workers),
-        ["postgres", gateway, ref workers @ ..] => postgres::measure_throughput(gateway, workers),
-        ["hot-row", gateway, worker] => hot_row::compare([gateway, worker]),
+        ["backlog", gateway, depth] => worker::measure_backlog(gateway, parse_number(depth)),
+        ["poison", gateway, plot] => parking::measure_poison(gateway, plot),
+        ["parked", gateway, ..] => parking::measure_large_key(gateway, &arguments[1..]),
+        ["postgres", gateway, ..] => postgres::measure_throughput(gateway, &arguments[1..]),
+        ["hot-row", gateway] => hot_row::compare(gateway),
         ["reshape", gateway, redact, rounds] => single::reshape::compare(gateway, redact, rounds),
         ["tracing", gateway, ref others @ ..] => single::tracing::compare(gateway, others),
         ["large", gateway, ref parent @ ..] if parent.len() < 2 => {

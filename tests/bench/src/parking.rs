@@ -13,9 +13,9 @@ use tokio::net::TcpStream;
 use tokio::task::{JoinSet, block_in_place};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
-use crate::decision::{plugin, signature};
+use crate::decision::{SECRET, plugin, signature};
 use crate::queue::{Queue, Result};
-use crate::worker::Worker;
+use crate::worker::{CONFIG_FILE, Worker};
 
 const KEY_COUNT: u32 = 100;
 const EVENTS_PER_SECOND: u32 = 1_000;
@@ -35,15 +35,15 @@ fn due_time(start: Instant, number: u32) -> Instant {
     start + Duration::from_secs(1) * number / EVENTS_PER_SECOND
 }
 
-/// Runs a `hookgate-worker` command and returns how long it took.
+/// Runs a command with the worker's configuration, and returns how long it took.
 fn time_command(program: &str, queue: &Queue, arguments: &str) -> Result<Duration> {
     let mut command = Command::new(program);
     let started = Instant::now();
     command
         .args(arguments.split(' '))
         .arg("--config")
-        .arg(queue.directory.path().join("worker.toml"));
-    if block_in_place(|| command.stdout(Stdio::null()).status())?.success() {
+        .arg(queue.directory.path().join(CONFIG_FILE));
+    if block_in_place(|| command.env("SECRET", SECRET).stdout(Stdio::null()).status())?.success() {
         Ok(started.elapsed())
     } else {
         Err(format!("`{arguments}` failed").into())
@@ -80,11 +80,11 @@ async fn send(to: SocketAddr, key: u32, start: Instant) -> Result<()> {
 
 /// Runs the load and returns each event's number and lag. Fails unless every event arrived exactly once and in order
 /// within its key.
-async fn run(gateway: &str, program: &str, has_poison: bool) -> Result<Vec<(u32, Duration)>> {
+async fn run(program: &str, has_poison: bool) -> Result<Vec<(u32, Duration)>> {
     eprintln!("{LOAD_SECONDS} s at {EVENTS_PER_SECOND} events a second");
     let directory = tempfile::tempdir()?;
     std::fs::write(directory.path().join("hmac.wasm"), plugin("hmac"))?;
-    let queue = Queue::serve(gateway, directory, SOURCE)?;
+    let queue = Queue::serve(program, directory, SOURCE)?;
     let start = Instant::now() + Duration::from_secs(1);
     let effects = Arc::new(Mutex::new(Vec::new()));
     let recorded_effects = Arc::clone(&effects);
@@ -109,7 +109,7 @@ async fn run(gateway: &str, program: &str, has_poison: bool) -> Result<Vec<(u32,
         .map(|key| send(queue.ingress, key, start))
         .collect();
     sleep_until(repaired_at).await;
-    time_command(program, &queue, "replay --all")?;
+    time_command(program, &queue, "parked retry --all --total-rate 0 --wait")?;
     crate::join_all(senders).await?;
     until_drained(&queue).await?;
     let effects = effects.lock().expect("no panic").clone();
@@ -129,9 +129,9 @@ async fn run(gateway: &str, program: &str, has_poison: bool) -> Result<Vec<(u32,
 
 /// Runs the load with and without an event that always fails. Prints the lags and writes a plot of them.
 #[tokio::main]
-pub async fn measure_poison(gateway: &str, program: &str, plot: &str) -> Result<()> {
-    let without_poison = run(gateway, program, false).await?;
-    let with_poison = run(gateway, program, true).await?;
+pub async fn measure_poison(program: &str, plot: &str) -> Result<()> {
+    let without_poison = run(program, false).await?;
+    let with_poison = run(program, true).await?;
     let mut lines = Vec::new();
     println!("| lag, p50 and p99 | before | parked | after |\n|---|---|---|---|");
     for (name, colour, effects, is_key) in [
@@ -210,7 +210,7 @@ pub async fn measure_large_key(gateway: &str, programs: &[&str]) -> Result<()> {
         for arguments in [
             "parked list --json",
             "parked list --id none",
-            "replay --all",
+            "parked retry --all --total-rate 0 --wait",
         ] {
             println!(
                 "\n`{arguments}`: {:.1?}",

@@ -103,7 +103,10 @@ impl Program {
     /// Returns the command that runs a subcommand of `program` with a configuration file.
     pub fn command(program: &str, subcommand: &str, config: &Path) -> Command {
         let mut command = Command::new(program);
-        command.args([subcommand, "--config"]).arg(config);
+        command
+            .args(subcommand.split(' '))
+            .arg("--config")
+            .arg(config);
         command.envs([("SECRET", SECRET), ("RUST_LOG", "error")]);
         command
     }

@@ -31,7 +31,7 @@ const CONFIG: &str = "server.listen = '127.0.0.1:0'\nadmin.listen = '127.0.0.1:0
 
 /// A gateway whose embedded queue was filled before it started.
 pub struct Queue {
-    gateway: Program,
+    pub gateway: Program,
     sqs: Client,
     pub url: String,
     /// The address on which the gateway accepts webhooks.

@@ -37,8 +37,8 @@ const ROUNDS: u32 = 7;
 /// A way to run Hookgate.
 #[derive(Clone, Copy)]
 enum Setup<'a> {
-    /// A gateway, and the worker program at this path.
-    TwoProcesses(&'a str),
+    /// A gateway and a separate worker.
+    TwoProcesses,
     /// `hookgate serve` with this many tenants, each with a source, a destination and a route. One of them gets events.
     OneProcess(u32),
     /// `hookgate serve` with one tenant. It sends this fraction of the traces to the collector at this address.
@@ -90,30 +90,22 @@ impl Setup<'_> {
                     &variables,
                 )?])
             }
-            Self::TwoProcesses(worker) => {
+            Self::TwoProcesses => {
                 let listener =
                     "queue.listen = { address = '127.0.0.1:0', access_keys.ladder = 'env:SECRET' }";
-                let gateway = Program::serve(
-                    gateway,
-                    directory,
-                    &format!("{BASE_CONFIG}{listener}\n[tenants.t]\n{SOURCE}"),
-                )?;
-                let text = format!(
-                    "queue = {{ url = 'http://{}/000000000000/events.fifo', access_key = 'ladder', secret = 'env:SECRET' }}\n\
-                     admin.listen = '127.0.0.1:0'\n{destination_toml}",
-                    gateway.addresses[2]
-                );
-                Ok(vec![
-                    gateway,
-                    Program::start(worker, "run", &directory.join("worker.toml"), &text)?,
-                ])
+                let text = format!("{BASE_CONFIG}{listener}\n[tenants.t]\n{SOURCE}");
+                let receiver = Program::serve(gateway, directory, &text)?;
+                let text = worker::role_config(receiver.addresses[2]) + &destination_toml;
+                let config = directory.join(worker::CONFIG_FILE);
+                let worker = Program::start(gateway, "serve --role worker", &config, &text)?;
+                Ok(vec![receiver, worker])
             }
         }
     }
 
     fn name(self) -> String {
         match self {
-            Self::TwoProcesses(_) => "gateway and worker".into(),
+            Self::TwoProcesses => "gateway and worker".into(),
             Self::Reshaped(variant) => variant.name.into(),
             Self::Traced(ratio, _) => format!("tracing with the ratio {ratio}"),
             Self::OneProcess(1) => "one process, 1 tenant".into(),
@@ -216,9 +208,9 @@ async fn run_round(setup: Setup<'_>, gateway: &str, events: u32) -> Result<Round
 }
 
 /// Compares one process with two, and one tenant with 10,000.
-pub fn compare(gateway: &str, worker: &str) -> Result<()> {
+pub fn compare(gateway: &str) -> Result<()> {
     let setups = [
-        Setup::TwoProcesses(worker),
+        Setup::TwoProcesses,
         Setup::OneProcess(1),
         Setup::OneProcess(10_000),
     ];

@@ -2,7 +2,7 @@
 //! with a slow destination.
 
 use std::convert::Infallible;
-use std::process::Command;
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -23,6 +23,16 @@ use crate::queue::{Queue, Result};
 
 const ROUND_EVENTS: u32 = 10_000;
 const ROUNDS: u32 = 7;
+
+/// The configuration of a separate worker, which is in its gateway's directory.
+pub const CONFIG_FILE: &str = "separate.toml";
+
+/// Returns the keys with which a separate worker reaches the embedded queue at `listener`.
+pub fn role_config(listener: SocketAddr) -> String {
+    format!(
+        "queue.listen = {{ address = '{listener}', access_keys.ladder = 'env:SECRET' }}\nadmin.listen = '127.0.0.1:0'\n"
+    )
+}
 
 /// A worker process, with a destination that runs in the benchmark process.
 pub struct Worker {
@@ -91,18 +101,15 @@ impl Worker {
 
     /// Starts the worker with `extra_config` appended to its configuration. `extra_config` must define the destination `a`.
     pub fn with_config(program: &str, queue: &Queue, extra_config: &str) -> Result<Self> {
-        let url = &queue.url;
-        let config = queue.directory.path().join("worker.toml");
+        let config = queue.directory.path().join(CONFIG_FILE);
+        let address = queue.gateway.addresses[2];
         let text = format!(
-            "queue.url = '{url}'\nqueue.access_key = 'ladder'\nqueue.secret = 'env:SECRET'\n\
-             admin.listen = '127.0.0.1:0'\nroutes = [{{ to = ['a'] }}]\n{extra_config}"
+            "{}routes = [{{ to = ['a'] }}]\n{extra_config}",
+            role_config(address)
         );
         std::fs::write(&config, text)?;
-        let mut command = Command::new(program);
-        command.args(["run", "--config"]).arg(config).envs([
-            ("SECRET", SECRET),
-            ("HOOKGATE_LOG", "error,hookgate_consumer::work=off"),
-        ]);
+        let mut command = Program::command(program, "serve --role worker", &config);
+        command.env("RUST_LOG", "error,hookgate_consumer::work=off");
         Ok(Self {
             program: Program::spawn(&mut command)?,
             calls: Arc::new(Semaphore::new(0)),
@@ -141,7 +148,7 @@ enum Method<'a> {
     Loop(u32),
     /// The consumer library with a handler that does nothing.
     Library,
-    /// The worker binary at this path, posting signed requests to a destination.
+    /// `serve --role worker` of the program at this path, posting signed requests to a destination.
     Program(&'a str),
 }
 
@@ -213,9 +220,9 @@ pub async fn measure_throughput(gateway: &str, workers: &[&str]) -> Result<()> {
 /// Drains a deep queue into a destination that takes 1 s per event. Each event waits 4 s for its turn, so its 3 s
 /// visibility timeout must be extended by heartbeats.
 #[tokio::main]
-pub async fn measure_backlog(gateway: &str, program: &str, depth: u32) -> Result<()> {
-    let queue = Queue::start(gateway, depth / 10 * 10, u32::MAX).await?;
-    let extra_config = "queue.visibility = '3s'\nqueue.max_in_flight = 2500\ndestinations.a.max_concurrent = 500\n";
+pub async fn measure_backlog(program: &str, depth: u32) -> Result<()> {
+    let queue = Queue::start(program, depth / 10 * 10, u32::MAX).await?;
+    let extra_config = "worker.visibility = '3s'\nworker.max_in_flight = 2500\ndestinations.a.max_concurrent = 500\n";
     let worker = Worker::start(
         program,
         &queue,

@@ -14,6 +14,7 @@ mod single;
 mod sqs_messages;
 mod surface;
 mod upgrade;
+mod worker_file;
 
 use std::path::{Path, PathBuf};
 use std::process::Output;

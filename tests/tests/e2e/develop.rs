@@ -11,7 +11,7 @@ use hookgate_tests::files;
 use hookgate_tests::gateway::{self, Gateway};
 use hookgate_tests::poll::{DEADLINE, until};
 use hookgate_tests::provider::{Connection, Signed};
-use hookgate_tests::worker::{Destination, Worker};
+use hookgate_tests::worker::{Destination, Worker, listener_config};
 use hookgate_tests::{raw, sign};
 use tempfile::TempDir;
 use tokio::io::{AsyncBufReadExt as _, BufReader, Lines};
@@ -176,14 +176,15 @@ async fn listen_posts_a_sources_new_events_as_the_worker_does_and_leaves_them_in
 
     let worker_destination = Destination::default();
     let route = format!(
-        "[queue]\nurl = \"http://{}/000000000000/events.fifo\"\naccess_key = \"worker\"\nsecret = \"file:secret.key\"\n\
-         [admin]\nlisten = \"127.0.0.1:0\"\n[destinations.app]\nurl = \"http://{}\"\nallow_private = true\n\
+        "{}[destinations.app]\nurl = \"http://{}\"\nallow_private = true\n\
          [[routes]]\nsource = \"stripe\"\nto = []\n[[routes]]\nsource = \"github\"\nto = [\"app\"]\n",
-        gateway.queue.unwrap(),
+        listener_config(gateway.queue.unwrap(), "file:secret.key"),
         worker_destination.listen().await.unwrap()
     );
-    fs::write(work_dir.join("worker.toml"), route).unwrap();
-    let _worker = Worker::start(work_dir, &[]).await.unwrap();
+    fs::write(work_dir.join("separate.toml"), route).unwrap();
+    let _worker = Worker::start_with(work_dir, &["--config", "separate.toml"], &[])
+        .await
+        .unwrap();
     until("the worker has posted it", || async {
         worker_destination.calls() == 1
     })

@@ -10,7 +10,7 @@ use hookgate_tests::gateway::{self, Gateway};
 use hookgate_tests::poll::{DEADLINE, until};
 use hookgate_tests::provider::{Connection, Signed};
 use hookgate_tests::site::Site;
-use hookgate_tests::worker::{Destination, Worker};
+use hookgate_tests::worker::{Destination, Worker, listener_config};
 use tokio::process::Command;
 
 use crate::setup::{self, code_blocks, port};
@@ -134,7 +134,7 @@ impl Shell {
     /// Replaces the default ports that `init` wrote to `file` with free ports and with the application's port.
     fn replace_ports(&self, file: &str) {
         let mut config = self.with_application(&self.site.read(file));
-        for usual in [":8080", ":8081", ":8082", ":8090", ":9324"] {
+        for usual in [":8080", ":8081", ":8082", ":9324"] {
             config = config.replace(&format!("{usual}\""), &format!(":{}\"", port()));
         }
         self.site.write(file, &config);
@@ -174,15 +174,13 @@ impl Shell {
             if line.contains(" parked ") {
                 self.until_drained().await;
             }
-            if line.contains(" retry ") || line.contains(" replay ") {
+            if line.contains(" retry ") {
                 assert_eq!(self.application.calls(), 0);
                 self.application.recover();
             }
             printed += &self.run(line).await;
             if line.starts_with("hookgate init") {
                 self.replace_ports("hookgate.toml");
-            } else if line.starts_with("hookgate-worker init") {
-                self.replace_ports("worker.toml");
             }
         }
         printed
@@ -192,10 +190,10 @@ impl Shell {
     async fn start(&mut self, line: &str) {
         let command = self.command(line);
         let work_dir = self.site.path();
-        if line.starts_with("hookgate serve") {
-            self.gateway = Some(Gateway::launch(command, work_dir).await);
-        } else {
+        if line.contains("--role worker") {
             self.worker = Some(Worker::spawn(command, work_dir).await.expect("a worker"));
+        } else {
+            self.gateway = Some(Gateway::launch(command, work_dir).await);
         }
     }
 
@@ -257,22 +255,22 @@ async fn the_getting_started_guide_delivers_a_rejected_event_once_the_applicatio
 }
 
 #[tokio::test]
-async fn the_separate_worker_delivers_a_rejected_event_once_the_application_is_fixed() {
-    let text = section(UPGRADING, "The separate worker program");
-    park_and_replay(&commands(text), "acme/github").await;
-}
-
-#[tokio::test]
-async fn events_that_the_separate_worker_parked_are_replayed_in_order_after_the_move() {
+async fn events_that_a_separate_worker_parked_are_replayed_in_order_after_the_move() {
     let mut shell = Shell::with_broken_application().await;
-    shell
-        .run_lines(&["hookgate init", "hookgate-worker init"])
-        .await;
+    shell.run_lines(&["hookgate init"]).await;
     let old_config =
         shell.site.read("hookgate.toml") + &setup::orders_source("acme", "orders", "ORDERS_SECRET");
     shell.site.write("hookgate.toml", &old_config);
+    shell.run_lines(&["hookgate serve &"]).await;
+    let queue = shell.gateway.as_ref().and_then(|gateway| gateway.queue);
+    let delivery = "[destinations.app]\nurl = 'http://localhost:3000/hooks'\nallow_private = true\n[[routes]]\nto = ['app']\n";
+    let worker_settings = shell.with_application(delivery);
+    let listener = listener_config(queue.expect("a listener"), "file:worker.key");
     shell
-        .run_lines(&["hookgate serve &", "hookgate-worker run &"])
+        .site
+        .write("separate.toml", listener + &worker_settings);
+    shell
+        .run_lines(&["hookgate serve --role worker --config separate.toml &"])
         .await;
     let ingress = shell.gateway.as_ref().expect("a gateway").ingress;
     let ids = ["e1", "e2", "e3"];
@@ -284,20 +282,12 @@ async fn events_that_the_separate_worker_parked_are_replayed_in_order_after_the_
     shell.stop().await;
 
     let guide = section(UPGRADING, "Moving to the single program");
-    let copied_sections = guide
-        .lines()
-        .find(|line| line.ends_with("| Copy unchanged |"))
-        .expect("the sections to copy");
-    let worker_settings = filter_tables(&shell.site.read("worker.toml"), |header| {
-        let name = header.trim_matches(['[', ']']).split('.').next();
-        copied_sections.contains(&format!("[{}]", name.unwrap_or_default()))
-    });
     assert!(guide.contains("remove `[queue.listen]`"));
     let gateway_settings = filter_tables(&old_config, |header| header != "[queue.listen]");
     shell
         .site
         .write("hookgate.toml", &(gateway_settings + &worker_settings));
-    for file in ["worker.toml", "worker.key"] {
+    for file in ["separate.toml", "worker.key"] {
         std::fs::remove_file(shell.site.path().join(file)).expect("a file");
     }
 
@@ -495,7 +485,7 @@ async fn a_demo_that_gets_a_wrong_response_fails_and_keeps_its_logs() {
     let directory = setup::directory();
     // The demo runs the binaries in its own directory. This wrapper gives the gateway a broken Stripe plugin, so that
     // source responds with 503.
-    let setup_script = r#"cp "$0/demo" . && ln -s "$0/hookgate-worker" . &&
+    let setup_script = r#"cp "$0/demo" . &&
         printf '#!/bin/sh\nmkdir -p plugins; : >plugins/stripe.wasm; exec "%s/hookgate" "$@"\n' "$0" >hookgate &&
         chmod +x hookgate"#;
     let programs = setup::directory();

@@ -3,6 +3,7 @@
 mod admin;
 mod backlog;
 mod commands;
+mod consumer;
 mod destinations;
 mod http;
 mod kills;
@@ -23,10 +24,10 @@ use aws_sdk_dynamodb::types::{
 };
 use hookgate_backends::aws::Aws;
 use hookgate_backends::postgres::Postgres;
-use hookgate_tests::cli;
 use hookgate_tests::poll::{until_within, until_zero};
 use hookgate_tests::site::Site;
-use hookgate_tests::worker::{self, Destination, Worker};
+use hookgate_tests::worker::{Destination, Worker};
+use hookgate_tests::{cli, gateway};
 use serde_json::Value;
 
 use crate::consume::{ACCESS_SECRET, QueueSite};
@@ -95,10 +96,16 @@ impl WorkerSite {
 
     /// Creates a site for this gateway, without creating any tables that the parking store needs.
     async fn for_queue(queue_site: QueueSite, parking: Parking) -> Self {
-        let account = Aws::account();
+        let is_embedded = queue_site.gateway.queue.is_some();
+        // The emulator of a queue has it in the account of the gateway's key.
+        let account = if is_embedded {
+            Aws::account()
+        } else {
+            "worker".to_owned()
+        };
         let mut dynamodb = String::new();
         let parking = match parking {
-            Parking::File => String::new(),
+            Parking::File => "[parking]\npath = 'parking'\n".to_owned(),
             Parking::Database => {
                 let url = Postgres::shared().database().await.expect("a database").url;
                 format!("[parking]\ndatabase = 'main'\n[databases.main]\nurl = '{url}'\n")
@@ -119,15 +126,21 @@ endpoint = "{dynamodb}"
         let application_address = destination.listen().await.expect("a destination");
         let directory = setup::directory();
         let admin = SocketAddr::from(([127, 0, 0, 1], port()));
-        let queue = format!("http://{}/000000000000", queue_site.queue());
+        let address = queue_site.queue();
+        let queue = if is_embedded {
+            format!(
+                "[queue.listen]\naddress = '{address}'\naccess_keys.worker = 'file:access.key'\n[worker]"
+            )
+        } else {
+            format!(
+                "[aws]\nregion = 'eu-central-1'\nendpoint = 'http://{address}'\n\
+                 [queue]\nkind = 'sqs'\nsqs.url = 'http://{address}/000000000000/events.fifo'\n\
+                 [worker]\ndead_letters = 'http://{address}/000000000000/events-dead.fifo'"
+            )
+        };
         let config = format!(
             r#"
-[queue]
-url = "{queue}/events.fifo"
-dead_letters = "{queue}/events-dead.fifo"
-region = "eu-central-1"
-access_key = "worker"
-secret = "file:access.key"
+{queue}
 visibility = "3s"
 
 [admin]
@@ -148,7 +161,7 @@ to = ["effects"]
 {parking}"#
         );
         for (file, text) in [
-            ("worker.toml", config.as_str()),
+            ("hookgate.toml", config.as_str()),
             ("access.key", ACCESS_SECRET),
             ("signing.key", "a-signing-secret-of-the-tests"),
         ] {
@@ -179,7 +192,7 @@ to = ["effects"]
 
     /// Starts a worker with the same settings, except for the address of its admin listener.
     async fn second_worker(&self, failpoints: &str) -> Worker {
-        let text = std::fs::read_to_string(self.path().join("worker.toml")).expect("a file");
+        let text = std::fs::read_to_string(self.path().join("hookgate.toml")).expect("a file");
         let text = text.replace(&self.admin.to_string(), "127.0.0.1:0");
         std::fs::write(self.path().join("second.toml"), text).expect("a file");
         let started = Worker::start_with(
@@ -297,7 +310,7 @@ fn numbered_ids(customer: &str, count: usize) -> Vec<String> {
 
 /// Runs a command of the worker, and expects this exit code. Returns all that it printed.
 async fn run_cli(directory: &Path, arguments: &str, code: i32) -> String {
-    let mut command = worker::command(directory);
+    let mut command = gateway::command(directory);
     command.args(arguments.split(' '));
     cli::expect(&mut command, code).await.text()
 }

@@ -3,7 +3,6 @@
 use std::path::PathBuf;
 
 use crate::outcome::Failure;
-use crate::program;
 
 /// The error returned when an operation on the parking store fails.
 #[derive(Debug, thiserror::Error)]
@@ -78,12 +77,10 @@ const LOST_STORE_REASON: &str =
     "the parking store is missing or empty, although it was used before";
 
 fn path_hint(reason: &std::io::Error) -> &'static str {
-    if reason.to_string() != LOST_STORE_REASON {
-        "check `parking.path`, and that this user may write there"
-    } else if program::name() == "hookgate" {
+    if reason.to_string() == LOST_STORE_REASON {
         "restore a backup with `hookgate restore DIR`, or give up its events with `hookgate stores accept-loss parking`"
     } else {
-        "restore the file from a backup, or give up its events by emptying its directory"
+        "check `parking.path`, and that this user may write there"
     }
 }
 

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use age_record::AgeRecord;
 use hookgate_delivery::backoff::CONFLICT_BACKOFF;
+use hookgate_delivery::clock;
 use hookgate_delivery::destination::{Deliver, Destination};
 use hookgate_delivery::history::loggable_part;
 use hookgate_delivery::log_target;
@@ -15,7 +16,6 @@ use hookgate_delivery::outcome::{Failure, FailureCause};
 use hookgate_delivery::parking::backlog::record::FailureHistory;
 use hookgate_delivery::parking::{FailureRecord, Parking};
 use hookgate_delivery::retries::{NextStep, RETENTION_PREFIX, Retries, expiry_message};
-use hookgate_delivery::{clock, program};
 use hookgate_message::{Message, Received, tenant_version};
 use tokio::time::{Instant, sleep};
 
@@ -351,7 +351,7 @@ impl<D: Deliver, P: Parking> AttemptSeries<'_, D, P> {
         }
         tracing::error!(
             target: log_target::EVENTS, destination = self.name, error,
-            "a destination is paused: its events wait for `{} destinations resume`", program::name()
+            "a destination is paused: its events wait for `hookgate destinations resume`"
         );
     }
 

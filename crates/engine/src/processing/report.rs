@@ -1,11 +1,11 @@
 //! Describes, counts and logs the results of events.
 
+use hookgate_delivery::clock;
 use hookgate_delivery::event::Event;
 use hookgate_delivery::history::loggable_part;
 use hookgate_delivery::log_target;
 use hookgate_delivery::parking::FailureRecord;
 use hookgate_delivery::parking::damaged;
-use hookgate_delivery::{clock, program};
 use hookgate_message::{ReadError, Received};
 
 use super::WorkOutcome;
@@ -69,8 +69,7 @@ pub(crate) fn report_parked(telemetry: &Telemetry, event: &Event, failed: &Failu
         destination = failed.destination,
         attempts = failed.attempts,
         error = logged_error(event, failed),
-        "an event failed for good: its key is parked (`{} parked show`)",
-        program::name()
+        "an event failed for good: its key is parked (`hookgate parked show`)"
     );
 }
 

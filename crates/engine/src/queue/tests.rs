@@ -19,7 +19,7 @@ use hookgate_delivery::parking::ParkedTotals;
 use hookgate_delivery::parking::command::CommandKind;
 use hookgate_delivery::testing::{amount, run_command, sample};
 use hookgate_delivery::{breaker, parking};
-use hookgate_interfaces::history::{HistorySink, NoHistory, RecorderMetrics};
+use hookgate_interfaces::history::{HistorySink, NoHistory};
 use hookgate_message::Received;
 use hookgate_parking::file::FileParking;
 use tokio::sync::Notify;
@@ -272,8 +272,7 @@ impl TestEngine {
     }
 
     fn engine(&self) -> Arc<Engine<FakeBroker, Effects, FileParking>> {
-        let telemetry =
-            Telemetry::standalone(Arc::clone(&self.history), RecorderMetrics::default());
+        let telemetry = Telemetry::with_history(Arc::clone(&self.history));
         let routing = Routing::plain(
             self.names
                 .iter()

@@ -166,11 +166,6 @@ pub struct RouteIndex {
 }
 
 impl RouteIndex {
-    /// Returns the number of tenants that a route names without a wildcard.
-    pub(crate) fn named_tenant_count(&self) -> usize {
-        self.by_tenant.len() - usize::from(self.by_tenant.contains_key(SYSTEM_NAME))
-    }
-
     /// Returns all routes.
     pub(crate) fn routes(&self) -> &[Route] {
         &self.routes
@@ -327,15 +322,6 @@ mod tests {
             });
             assert_eq!(matched, expected, "{pattern} {is_global}");
         }
-    }
-
-    #[test]
-    fn a_route_for_the_operators_notifications_names_no_tenant() {
-        let routes = ["acme", SYSTEM_NAME, "*"].map(|tenant| Route {
-            tenant: tenant.into(),
-            ..Route::all_to("app")
-        });
-        assert_eq!(RouteIndex::new(routes.into()).named_tenant_count(), 1);
     }
 
     #[test]

@@ -100,7 +100,7 @@ async fn handle_button(
         .into_response())
 }
 
-/// Handles a payment delivered by `hookgate-worker`. There is no browser to receive a cookie, so the token is stored
+/// Handles a payment delivered by Hookgate. There is no browser to receive a cookie, so the token is stored
 /// only in Redis. If this handler fails, the worker retries.
 async fn handle_webhook(
     State(shop): State<Arc<Shop>>,

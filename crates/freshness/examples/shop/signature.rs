@@ -1,4 +1,4 @@
-//! Verifies the Standard Webhooks signature on requests from `hookgate-worker`.
+//! Verifies the Standard Webhooks signature on requests from Hookgate.
 
 use axum::http::HeaderMap;
 use data_encoding::BASE64;

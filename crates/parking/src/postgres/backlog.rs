@@ -14,7 +14,6 @@ use hookgate_delivery::parking::backlog::store::{
     BacklogStore, BacklogWrite, KeyChange, KeyLookup, StoreOverview, placed_entry, result_per_write,
 };
 use hookgate_delivery::parking::usage::UsageByTenant;
-use hookgate_delivery::program;
 use hookgate_postgres::session::{Parameter, Session};
 use tokio_postgres::Row;
 
@@ -229,10 +228,7 @@ impl PostgresParking {
 
     pub(super) async fn require_backlog_tables(&self) -> Result<(), ParkingError> {
         if !self.has_backlog().await? {
-            let reason = format!(
-                "the schema has no tables for the backlog\nhint: run `{} migrate`",
-                program::name()
-            );
+            let reason = "the schema has no tables for the backlog\nhint: run `hookgate migrate`";
             return Err(Failure::unavailable(reason).into());
         }
         Ok(())

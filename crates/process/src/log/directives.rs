@@ -6,24 +6,26 @@ use tracing_subscriber::EnvFilter;
 
 const LEVELS: [&str; 6] = ["off", "error", "warn", "info", "debug", "trace"];
 
-/// Parses the first of `variables` that is set and not blank. If that is invalid, returns `default` and a warning.
-pub(super) fn read(
-    variables: [&str; 2],
-    default: &str,
-    lookup: impl Fn(&str) -> Option<OsString>,
-) -> (EnvFilter, Option<String>) {
-    let first_variable = variables.into_iter().find_map(|name| {
+/// The variables that can hold the filter.
+const VARIABLES: [&str; 2] = ["RUST_LOG", "HOOKGATE_LOG"];
+
+const DEFAULT_FILTER: &str = "info";
+
+/// Parses the first variable that is set and not blank. If that is invalid, returns the default and a warning.
+pub(super) fn read(lookup: impl Fn(&str) -> Option<OsString>) -> (EnvFilter, Option<String>) {
+    let first_variable = VARIABLES.into_iter().find_map(|name| {
         let value = lookup(name).filter(|value| !value.to_string_lossy().trim().is_empty())?;
         Some((name, value))
     });
     let Some((name, value)) = first_variable else {
-        return (EnvFilter::new(default), None);
+        return (EnvFilter::new(DEFAULT_FILTER), None);
     };
     match parse(value) {
         Ok(filter) => (filter, None),
         Err(reason) => {
-            let warning = format!("{name} is not understood, so `{default}` is used: {reason}");
-            (EnvFilter::new(default), Some(warning))
+            let warning =
+                format!("{name} is not understood, so `{DEFAULT_FILTER}` is used: {reason}");
+            (EnvFilter::new(DEFAULT_FILTER), Some(warning))
         }
     }
 }
@@ -61,8 +63,8 @@ mod tests {
 
     fn filter(first: Option<&str>, second: Option<&str>) -> (String, Option<String>) {
         let read_variable =
-            |name: &str| if name == "A" { first } else { second }.map(OsString::from);
-        let (filter, warning) = read(["A", "B"], "info", read_variable);
+            |name: &str| if name == "RUST_LOG" { first } else { second }.map(OsString::from);
+        let (filter, warning) = read(read_variable);
         (filter.to_string(), warning)
     }
 
@@ -95,7 +97,7 @@ mod tests {
             ("warning", "did you mean `warn`"),
             ("hookgate=debug,degub", "did you mean `debug`"),
             ("hookgate=degub", "expected one of"),
-            ("a=b=c", "B is not understood"),
+            ("a=b=c", "HOOKGATE_LOG is not understood"),
         ] {
             let (filter, warning) = filter(None, Some(invalid));
             assert_eq!(filter, "info", "{invalid}");

@@ -15,10 +15,7 @@ use super::LogContext;
 
 /// Formats log lines as human-readable text. The current [`LogContext`], if any, is appended to each line.
 #[derive(Debug)]
-pub struct TextFormat {
-    /// Whether each line includes its target.
-    pub show_target: bool,
-}
+pub struct TextFormat;
 
 impl<S, N> FormatEvent<S, N> for TextFormat
 where
@@ -31,9 +28,7 @@ where
         mut to: Writer<'_>,
         event: &Event<'_>,
     ) -> fmt::Result {
-        let format = Format::default()
-            .with_target(self.show_target)
-            .with_ansi(to.has_ansi_escapes());
+        let format = Format::default().with_ansi(to.has_ansi_escapes());
         let mut line = String::new();
         format.format_event(context, Writer::new(&mut line), event)?;
         let line = escape_controls(line.trim_end());
@@ -202,9 +197,7 @@ mod tests {
     async fn the_text_format_ends_a_line_with_the_delivery_identifiers() {
         let line = log_line(|to| {
             let log = tracing_subscriber::fmt().with_ansi(false);
-            let log = log
-                .event_format(TextFormat { show_target: true })
-                .with_writer(move || to.clone());
+            let log = log.event_format(TextFormat).with_writer(move || to.clone());
             log.finish().into()
         });
         let names = format!("tenant=acme source=gh delivery={DELIVERY_ID}\n");

@@ -16,11 +16,10 @@ use hookgate_engine::processing::Processor;
 use hookgate_engine::processing::large::LargeBodies;
 use hookgate_engine::queue::Engine;
 use hookgate_engine::telemetry::Telemetry;
-use hookgate_history::{Recorder, RecorderMetrics};
+use hookgate_history::Recorder;
 use hookgate_parking::any::{AnyParking, ParkingSettings};
 use hookgate_parking::file::layout::ADMIN_FILE;
 use hookgate_payloads::{PayloadLocation, PayloadStore};
-use hookgate_process::clock::SystemClock;
 use hookgate_schema::LimitScope;
 use hookgate_worker_aws::queue_limits;
 use tokio::task::JoinSet;
@@ -43,23 +42,13 @@ pub struct WorkerInstance<D = ConfiguredDestination> {
 }
 
 impl<D: Deliver> WorkerInstance<D> {
-    /// Opens the parking store. Cancelling `stop` starts the worker's shutdown. Without the `history` of a gateway in
-    /// the same process, the worker has a recorder of its own.
+    /// Opens the parking store. Cancelling `stop` starts the worker's shutdown.
     pub async fn open(
         plan: WorkerPlan<D>,
         stop: CancellationToken,
-        history: Option<Recorder>,
+        history: Recorder,
     ) -> Result<Self, ParkingError> {
-        let (mut telemetry, history) = if let Some(shared) = history {
-            (Telemetry::with_history(Arc::new(shared.clone())), shared)
-        } else {
-            let metrics = RecorderMetrics::default();
-            let own_recorder = Recorder::new(Arc::new(SystemClock), metrics.clone());
-            (
-                Telemetry::standalone(Arc::new(own_recorder.clone()), metrics),
-                own_recorder,
-            )
-        };
+        let mut telemetry = Telemetry::with_history(Arc::new(history.clone()));
         telemetry.start_span = start_span;
         telemetry.unavailable_destinations(plan.routing.newly_unavailable(None).len());
         let parking = AnyParking::open(&plan.parking, plan.aws_proxy).await?;
@@ -228,11 +217,6 @@ impl<D: Deliver> WorkerInstance<D> {
             self.limits != plan.limits,
             !self.parking.can_change_to(&plan.parking),
         )
-    }
-
-    /// Returns whether the payload store of `plan` differs from that of this worker. It cannot be reloaded.
-    pub(crate) fn has_other_payloads(&self, plan: &WorkerPlan<D>) -> bool {
-        self.payloads.as_deref().map(PayloadStore::location) != plan.payloads.as_ref()
     }
 
     /// Applies the destinations, routes and retry policy of `plan`.

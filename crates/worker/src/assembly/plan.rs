@@ -1,4 +1,4 @@
-//! The validated settings from which a worker is started or reloaded, whichever program it runs in.
+//! The validated settings from which a worker is started or reloaded.
 
 use std::collections::BTreeMap;
 use std::path::Path;

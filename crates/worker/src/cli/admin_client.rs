@@ -13,10 +13,8 @@ use http::{Method, Request, StatusCode};
 use http_body_util::Full;
 use tokio::time::timeout;
 
-use super::source::WorkerLocator;
 use super::{CommandError, command_failure, runtime};
-use crate::admin::COMMAND_HEADER;
-use crate::config::admin::AdminEndpoint;
+use crate::admin::{AdminEndpoint, COMMAND_HEADER};
 
 /// The timeout for status requests. It is shorter than the default timeout of health checks (5 s).
 const STATUS_TIMEOUT: Duration = Duration::from_secs(3);
@@ -45,8 +43,8 @@ pub(super) async fn send_request(
         Err(_) => format!("timed out after {time_limit:?}"),
     };
     Err(command_failure(format!(
-        "cannot reach the worker at {address}: {error}\n\
-         hint: check that the worker is running and was started with this `admin.listen`"
+        "cannot reach the admin listener at {address}: {error}\n\
+         hint: check that the worker or relay is running and was started with this `admin.listen`"
     )))
 }
 
@@ -61,27 +59,23 @@ fn admin_address(worker: &AdminEndpoint) -> Result<SocketAddr, CommandError> {
     if address.port() == 0 {
         return Err(command_failure(
             "no worker with an admin listener is running here\n\
-             hint: start a worker; a Rust program must set `Consumer::admin`",
+             hint: start a worker; a Rust `Consumer` must set `admin`, or be stopped for `parked` commands",
         ));
     }
     Ok(address)
 }
 
-/// Sends a request to the running worker's admin listener and prints the response.
+/// Requests a page from the admin listener and prints the response.
 pub(super) fn forward(
-    file: &impl WorkerLocator,
-    method: Method,
+    endpoint: &AdminEndpoint,
     path: &str,
-    body: &str,
     out: &mut dyn Write,
 ) -> Result<(), CommandError> {
-    // `/healthz` needs no token, and an outage of its secret store must not make a healthy worker fail its check.
-    let endpoint = file.endpoint(path != "/healthz")?;
     let (status, response_body) = runtime()?.block_on(send_request(
-        &endpoint,
-        method,
+        endpoint,
+        Method::GET,
         path,
-        body.into(),
+        Vec::new(),
         STATUS_TIMEOUT,
     ))?;
     if status.is_success() {

@@ -1,4 +1,4 @@
-//! The commands that both programs have for destinations, except `test`.
+//! The commands for destinations, except `test`.
 
 use std::io::Write;
 use std::time::Duration;
@@ -10,8 +10,8 @@ use hookgate_destinations::ConfiguredDestination;
 use http::Method;
 
 use super::admin_client::{forward, send_request};
+use super::locator::WorkerLocator;
 use super::parked::store::ParkingAccess;
-use super::source::WorkerLocator;
 use super::{CommandError, command_failure, runtime};
 use crate::assembly::plan::WorkerPlan;
 
@@ -20,7 +20,7 @@ const STORE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Prints the running worker's destinations and their states.
 pub fn list(worker: &impl WorkerLocator, out: &mut dyn Write) -> Result<(), CommandError> {
-    forward(worker, Method::GET, "/destinations", "", out)
+    forward(&worker.endpoint()?, "/destinations", out)
 }
 
 /// Pauses or resumes a destination for all workers. If no worker can be reached, changes the parking store directly.
@@ -35,7 +35,7 @@ pub fn set_paused(
     } else {
         ("/destinations/resume", "active")
     };
-    let endpoint = worker.endpoint(true)?;
+    let endpoint = worker.endpoint()?;
     let result = runtime()?.block_on(async {
         let unreachable_error =
             match send_request(&endpoint, Method::POST, path, name.into(), STORE_TIMEOUT).await {

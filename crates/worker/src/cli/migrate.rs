@@ -1,27 +1,20 @@
-//! The `migrate` command of both programs: upgrades the schema of each database to this release's version, and turns the
+//! The `migrate` command: upgrades the schema of each database to this release's version, and turns the
 //! backlog on or off.
 
 use std::io::Write;
-use std::path::PathBuf;
 
 use clap::Args;
 use hookgate_delivery::parking::ParkingError;
 use hookgate_delivery::parking::backlog::record::BacklogId;
 use hookgate_delivery::parking::backlog::settings::{BacklogSettings, ENABLED_SETTING};
-use hookgate_delivery::program;
 use hookgate_parking::any::{AnyParking, ParkingSettings};
 use hookgate_parking::file::FileParking;
 
-use super::source::WORKER_FILE;
 use super::{CONFIG, CommandError, command_failure, runtime};
+use crate::config::MigrationTargets;
 use crate::config::database::parse_url_flag;
-use crate::config::{self, MigrationTargets};
 
-pub(super) const MIGRATE_HELP: &str = "\
-With a parking store in DynamoDB or PostgreSQL, this command also turns the backlog on.
-Run it after the last worker of a release without a backlog has stopped.";
-
-/// The arguments that both programs' `migrate` have.
+/// The arguments of `migrate`, except for the configuration.
 #[derive(Debug, Default, Args)]
 pub struct MigrateOptions {
     /// Migrate the `hookgate` schema of the database at this URL instead. No configuration is needed
@@ -30,25 +23,6 @@ pub struct MigrateOptions {
     /// Prepare a rollback instead: turn the backlog off, and exit with 1 while it still has events
     #[arg(long)]
     revert: bool,
-}
-
-#[derive(Args)]
-pub(super) struct MigrateCommand {
-    /// The configuration file, or env:NAME. Only its `[databases]` and `[parking]` sections are used
-    #[arg(long, value_name = "FILE", default_value = WORKER_FILE)]
-    config: PathBuf,
-    #[command(flatten)]
-    options: MigrateOptions,
-}
-
-impl MigrateCommand {
-    pub fn run(&self, out: &mut dyn Write) -> Result<(), CommandError> {
-        let load_targets = |is_revert| {
-            config::load_migration_targets(&self.config, is_revert)
-                .map_err(|problems| (CONFIG, problems.to_string()))
-        };
-        self.options.run(load_targets, out)
-    }
 }
 
 impl MigrateOptions {
@@ -168,12 +142,11 @@ async fn revert(targets: MigrationTargets, out: &mut dyn Write) -> Result<(), Co
         .await
         .map_err(command_failure)?
         .pop();
-    let name = program::name();
     match (waiting_events, parked) {
         (0, None) => writeln!(out, "parking: the backlog is empty").map_err(command_failure),
         (0, Some(record)) => Err(command_failure(format!(
             "keys are still parked for the destination {0}, and earlier releases cannot read them\n\
-             hint: replay or drop them; `{name} parked list --destination {0}` lists them",
+             hint: replay or drop them; `hookgate parked list --destination {0}` lists them",
             record.id.destination
         ))),
         _ => Err(command_failure(format!(

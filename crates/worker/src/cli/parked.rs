@@ -1,12 +1,12 @@
-//! The `parked` commands of both programs: parses the arguments and runs the resulting command on the parking store.
+//! The `parked` commands: parses the arguments and runs the resulting command on the parking store.
 
 pub(crate) mod credentials;
 mod pages;
 pub(crate) mod payload;
 mod print;
-mod replay;
 mod selection;
 pub(super) mod store;
+mod wait;
 
 use std::io::Write;
 use std::num::NonZeroUsize;
@@ -19,12 +19,11 @@ use hookgate_delivery::parking::command::{Command, CommandKind, DetailedReport, 
 use hookgate_history::Recorder;
 use hookgate_message::escape;
 use pages::Pages;
-pub use replay::ReplayCommand;
 use selection::Selection;
 use store::ParkingAccess;
 
+use super::locator::WorkerLocator;
 use super::plan::PlanArgs;
-use super::source::WorkerLocator;
 use super::{CommandError, command_failure, runtime};
 
 /// The default number of keys that `list` prints.
@@ -262,7 +261,7 @@ impl<L: WorkerLocator> ParkedCommand<L> {
                     None => paced.change.command(CommandKind::Retry, paced.rate, None)?,
                 };
                 if *wait {
-                    return replay::retry_and_wait(&paced.change, command, "retrying", out, err);
+                    return wait::retry_and_wait(&paced.change, command, out, err);
                 }
                 (&paced.change.common, command)
             }

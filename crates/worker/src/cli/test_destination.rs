@@ -1,10 +1,8 @@
-//! The `destinations test` command of both programs: sends one sample event to an HTTP destination, and explains a failure.
+//! The `destinations test` command: sends one sample event to an HTTP destination, and explains a failure.
 
 use std::io::Write;
-use std::path::Path;
 
 use hookgate_config::problem::nearest_name_hint;
-use hookgate_delivery::program;
 use hookgate_destinations::ConfiguredDestination;
 use hookgate_destinations::http::Http;
 use hookgate_engine::reshape::Reshaper;
@@ -12,31 +10,7 @@ use hookgate_message::escape;
 
 use super::{CONFIG, CommandError, command_failure, runtime};
 use crate::assembly::plan::WorkerPlan;
-use crate::config::{self, Program};
 use crate::sample::{self, SampleFailure};
-
-pub(super) fn run(
-    name: &str,
-    path: &Path,
-    out: &mut dyn Write,
-    err: &mut dyn Write,
-) -> Result<(), CommandError> {
-    let loaded_config =
-        config::load_either(path, false).map_err(|problems| (CONFIG, problems.to_string()))?;
-    if loaded_config.problems.iter().next().is_some() {
-        writeln!(err, "{}", loaded_config.problems).map_err(command_failure)?;
-    }
-    match &loaded_config.settings {
-        Program::Worker(worker) => test_destination(&worker.plan, name, out),
-        Program::Relay(relay) => {
-            let all_destinations = relay
-                .destinations
-                .iter()
-                .map(|(name, to)| (name.as_str(), &to.call));
-            send_sample(find(all_destinations, name)?, None, out)
-        }
-    }
-}
 
 /// Sends a sample event to one of a worker's destinations.
 pub fn test_destination(
@@ -56,7 +30,7 @@ pub fn test_destination(
     send_sample(find(all_destinations, name)?, reshaper, out)
 }
 
-fn find<'a>(
+pub(super) fn find<'a>(
     all: impl Iterator<Item = (&'a str, &'a ConfiguredDestination)> + Clone,
     name: &str,
 ) -> Result<&'a Http, CommandError> {
@@ -67,8 +41,7 @@ fn find<'a>(
         }
         Some(_) => Err(command_failure(format!(
             "{name:?} is not an HTTP destination
-hint: `{} check` tests the other kinds without writing to them",
-            program::name()
+hint: `hookgate check` tests the other kinds without writing to them"
         ))),
         None => {
             let hint = nearest_name_hint(name, "destinations", all.map(|(name, _)| name));
@@ -80,7 +53,7 @@ hint: {hint}"
     }
 }
 
-fn send_sample(
+pub(super) fn send_sample(
     http: &Http,
     reshaper: Option<&Reshaper>,
     out: &mut dyn Write,

@@ -1,4 +1,4 @@
-//! Validates settings for both `worker.toml` and `Consumer`. Each function returns an error message
+//! Validates settings for both `hookgate.toml` and `Consumer`. Each function returns an error message
 //! if its value is invalid.
 
 use std::time::Duration;

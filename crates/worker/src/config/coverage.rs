@@ -11,7 +11,7 @@ use hookgate_engine::routing::route::{
 };
 use hookgate_schema::{RequestMode, Unmatched};
 
-use super::file::{File, is_in_tenant};
+use super::file::{ParsedSections, is_in_tenant};
 use super::pattern_lint::{
     comparison_hint, name_pattern_hint, never_equal_warning, never_matches_warning,
     source_pattern_hint, type_pattern_hint,
@@ -56,7 +56,7 @@ struct MatchedSources<'a> {
 
 /// Warns of sources whose events would be parked, routes without a source, and destinations that will miss a signature.
 pub(super) fn check(
-    file: &File,
+    file: &ParsedSections,
     routes: &[(KeyPath, FilteredRoute)],
     sources: &[RoutedSource<'_>],
 ) -> Vec<Problem> {
@@ -183,7 +183,7 @@ pub(super) fn partial_routes_warning(
 
 /// Warns of each pattern that matches no event of any source, unless [`super::pattern_lint`] does.
 fn unused_pattern_warnings(
-    file: &File,
+    file: &ParsedSections,
     at: &KeyPath,
     route: &Route,
     matched: &MatchedSources<'_>,
@@ -248,7 +248,7 @@ fn unused_pattern_warnings(
 /// Warns of a pattern that names no source. The API adds a tenant's routes before their sources, so there only a likely mistake
 /// gets a warning.
 fn missing_source_warning(
-    file: &File,
+    file: &ParsedSections,
     at: &KeyPath,
     route: &Route,
     pattern: &str,

@@ -10,7 +10,7 @@ use hookgate_delivery::processed;
 use hookgate_history::Location;
 use hookgate_postgres::{DatabaseSettings, Purpose, schema_name};
 
-use super::file::{Database, File, Horizon};
+use super::file::{Database, Horizon, ParsedSections};
 use super::loader::{Loader, SecretSource};
 use crate::config::bounds;
 
@@ -47,7 +47,7 @@ impl fmt::Debug for NamedDatabase {
 }
 
 impl NamedDatabase {
-    pub(super) fn find(file: &File, name: &str, directory: &Path) -> Option<Self> {
+    pub(super) fn find(file: &ParsedSections, name: &str, directory: &Path) -> Option<Self> {
         let section = file.databases.get(name)?;
         let references = section.references().map(|secret| secret.below(directory));
         Some(Self {
@@ -79,7 +79,7 @@ impl NamedDatabase {
 
 /// Reads the database called `name`. `at` is the key that refers to it, for error messages.
 pub(super) fn read_by_name(
-    file: &File,
+    file: &ParsedSections,
     name: &str,
     at: KeyPath,
     loader: &mut Loader<'_>,
@@ -99,7 +99,7 @@ pub(super) fn read_by_name(
 
 /// Returns the location of a store that has a schema of its own in the database `name`. The schema's name ends with `suffix`.
 pub(super) fn store_location(
-    file: &File,
+    file: &ParsedSections,
     name: &str,
     (suffix, purpose): (&str, Purpose),
     at: &KeyPath,

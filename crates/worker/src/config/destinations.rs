@@ -12,13 +12,13 @@ use hookgate_destinations::ConfiguredDestination;
 use hookgate_destinations::unavailable::Unavailable;
 use hookgate_engine::routing::Declaration;
 
-use super::file::{DeclaredDestination, File};
+use super::file::{DeclaredDestination, ParsedSections};
 use super::loader::{Fingerprint, Loader};
 use super::{database, destination, http, kafka, merge, reject_unused, reshape};
 
 /// Builds the destinations. One that has an error is replaced by a placeholder at which events wait.
 pub(super) fn read(
-    file: &File,
+    file: &ParsedSections,
     loader: &mut Loader<'_>,
 ) -> (
     Destinations<ConfiguredDestination>,
@@ -72,7 +72,7 @@ pub(super) fn read(
 }
 
 pub(super) fn build(
-    file: &File,
+    file: &ParsedSections,
     DeclaredDestination {
         name,
         at: table,

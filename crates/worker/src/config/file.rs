@@ -1,4 +1,4 @@
-//! The structure of `worker.toml`, and of the worker's sections in `hookgate.toml`.
+//! The structure of the worker's sections in `hookgate.toml`.
 //!
 //! `docs/reference/configuration.md` is generated from the doc comments in this file.
 
@@ -12,7 +12,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 pub use history::History;
-use hookgate_config::document::Shape;
 use hookgate_config::problem::{KeyPath, Problem};
 use hookgate_config::secret::SecretRef;
 use hookgate_config::units::Size;
@@ -28,50 +27,51 @@ use serde::Deserialize;
 
 use crate::assembly::DEFAULT_PARKING_DIRECTORY;
 
-/// The top level of the configuration file.
-#[derive(Default, Deserialize)]
-#[serde(default, deny_unknown_fields)]
-pub(super) struct File {
-    pub queue: Queue,
+/// The worker's sections, as they were parsed.
+#[derive(Default)]
+#[cfg_attr(test, derive(Deserialize), serde(default, deny_unknown_fields))]
+pub struct ParsedSections {
+    /// `[worker]`
+    pub worker: WorkerTable,
+    /// `[parking]`
     pub parking: Parking,
-    pub admin: Admin,
+    /// `[retry]`
     pub retry: Retry,
-    pub limits: WorkerLimits,
+    /// `limits.scope`
+    pub limit_scope: LimitScope,
+    /// `[destinations]`
     pub destinations: BTreeMap<String, Destination>,
+    /// `[[routes]]`
     pub routes: Vec<Route>,
+    /// All tenants of the file, with their destinations and routes.
     pub tenants: BTreeMap<String, Tenant>,
+    /// `[databases]`
     pub databases: BTreeMap<String, Database>,
+    /// `[horizon]`
     pub horizon: Horizon,
+    /// `[history]`
     pub history: Option<History>,
-    pub payloads: Option<Payloads>,
-    pub outbox: Option<Outbox>,
-    pub aws: Aws,
-    pub reload: Reload,
-    #[serde(skip)]
+    /// Set if the file has `[api]`.
+    #[cfg_attr(test, serde(skip))]
     pub api: Option<ApiUse>,
-    /// The WebAssembly sandbox, which only the `hookgate` program has.
-    #[serde(skip)]
+    /// The sandbox for transforms, and for the templates of the API's tenants. A relay has none.
+    #[cfg_attr(test, serde(skip))]
     pub programs: Option<Arc<dyn ProgramLoader>>,
     /// Whether this is a tenant of the management API, whose templates are untrusted.
-    #[serde(skip)]
     pub is_api_tenant: bool,
-    /// The names of the shared sources in `hookgate.toml`, without their owners.
-    #[serde(skip)]
+    /// The names of the file's shared sources, without their owners.
     pub shared_sources: BTreeSet<String>,
-    /// The URLs of the SQS queues in `hookgate.toml`.
-    #[serde(skip)]
-    pub gateway_queues: Vec<String>,
-    /// The name of the claim store's database in `hookgate.toml`.
-    #[serde(skip)]
+    /// The URLs of the SQS queues to which the gateway sends.
+    pub queues: Vec<String>,
+    /// The name of the claim store's database.
     pub claims_database: Option<String>,
-    /// The name of the queue's database in `hookgate.toml`.
-    #[serde(skip)]
+    /// The name of the database with the queue, or with a relay's outbox.
     pub queue_database: Option<String>,
 }
 
-impl File {
+impl ParsedSections {
     /// Returns the global destinations, and then those of the tenants.
-    pub fn all_destinations(&self) -> impl Iterator<Item = DeclaredDestination<'_>> {
+    pub(super) fn all_destinations(&self) -> impl Iterator<Item = DeclaredDestination<'_>> {
         let global_destinations = self.destinations.iter().map(|named| (None, named));
         let tenant_destinations = self.tenants.iter().flat_map(|(tenant, tenant_section)| {
             tenant_section
@@ -90,29 +90,23 @@ impl File {
     }
 
     /// Returns whether the worker receives from this queue.
-    pub fn consumes_queue(&self, url: &str) -> bool {
-        let separate_urls = self.queue.separate.values().flat_map(|queue| &queue.url);
-        self.queue
-            .url
-            .iter()
-            .chain(separate_urls)
-            .chain(&self.gateway_queues)
-            .any(|queue_url| queue_url.trim() == url)
+    pub(super) fn consumes_queue(&self, url: &str) -> bool {
+        self.queues.iter().any(|queue| queue.trim() == url)
     }
 
-    pub fn destination_names(&self) -> Vec<String> {
+    pub(super) fn destination_names(&self) -> Vec<String> {
         self.all_destinations()
             .map(|declared| declared.name)
             .collect()
     }
 
     /// Returns whether there is any destination or route, or the management API can add one.
-    pub fn may_deliver(&self) -> bool {
+    pub(super) fn may_deliver(&self) -> bool {
         self.has_routing() || self.api.as_ref().is_some_and(|api| api.has_destinations)
     }
 
     /// Returns whether the file itself has any destination or route.
-    pub fn has_routing(&self) -> bool {
+    pub(super) fn has_routing(&self) -> bool {
         let has_any = |tenant_section: &Tenant| {
             !tenant_section.destinations.is_empty() || !tenant_section.routes.is_empty()
         };
@@ -122,7 +116,7 @@ impl File {
     }
 
     /// Returns the references to the secrets of all destinations and databases, with paths resolved against `directory`.
-    pub fn references(&self, directory: &Path) -> Vec<SecretRef> {
+    pub(super) fn references(&self, directory: &Path) -> Vec<SecretRef> {
         let destination_references = self
             .all_destinations()
             .flat_map(|declared| declared.section.references());
@@ -179,18 +173,7 @@ pub(super) struct DeclaredDestination<'a> {
     pub section: &'a Destination,
 }
 
-impl Shape for File {
-    fn is_table(keys: &[&str]) -> bool {
-        matches!(
-            keys,
-            ["queue" | "admin" | "outbox" | "aws" | "reload"]
-                | ["queue", "separate"]
-                | ["queue", "separate", _]
-        ) || is_worker_table(keys)
-    }
-}
-
-/// Returns whether the value at this key path must be a table, for the sections that both files have.
+/// Returns whether the value at this key path must be a table, for the worker's sections.
 pub fn is_worker_table(keys: &[&str]) -> bool {
     match keys {
         ["tenants", _, owned @ ..] if owned.first() == Some(&"destinations") => {
@@ -269,107 +252,15 @@ pub struct WorkerTable {
 
 impl Default for WorkerTable {
     fn default() -> Self {
-        let queue = Queue::default();
-        Self {
-            unmatched: queue.unmatched,
-            visibility: queue.visibility,
-            max_in_flight: queue.max_in_flight,
-            max_bytes: queue.max_bytes,
-            drain: queue.drain,
-            dead_letters: None,
-            admin_listen: None,
-        }
-    }
-}
-
-/// [Reloading](../operations/one-machine.md#reloading) of `worker.toml`.
-#[derive(Deserialize)]
-#[serde(default, deny_unknown_fields)]
-pub(super) struct Reload {
-    /// The interval at which the file and its secret files are checked for changes. `"0s"` disables polling. SIGHUP
-    /// reloads immediately. Default `"2s"`.
-    #[serde(deserialize_with = "time")]
-    pub watch: Duration,
-}
-
-impl Default for Reload {
-    fn default() -> Self {
-        Self {
-            watch: Duration::from_secs(2),
-        }
-    }
-}
-
-/// The queue from which the worker receives events.
-#[derive(Deserialize)]
-#[serde(default, deny_unknown_fields)]
-pub(super) struct Queue {
-    /// The queue's URL. It must end with `.fifo`, because other queues do not preserve order. Required.
-    pub url: Option<String>,
-    /// The URL of the dead-letter queue. The worker moves its messages to the parking store. Default: dead letters stay
-    /// in their queue.
-    pub dead_letters: Option<String>,
-    /// The AWS region. Default: the region in the URL.
-    pub region: Option<String>,
-    /// The endpoint URL. Default: the scheme, host and port of `url` if the queue is not on AWS.
-    pub endpoint: Option<String>,
-    /// An access key id. Default: the default AWS credential chain is used.
-    pub access_key: Option<String>,
-    /// A secret reference to the secret access key. Required with `access_key`.
-    pub secret: Option<SecretRef>,
-    /// As `worker.visibility`. Default `"1m"`.
-    #[serde(deserialize_with = "time")]
-    pub visibility: Duration,
-    /// As `worker.max_in_flight`. Default 100.
-    pub max_in_flight: usize,
-    /// As `worker.max_bytes`. Default `"64MiB"`.
-    #[serde(deserialize_with = "size")]
-    pub max_bytes: Size,
-    /// As `worker.drain`. Default `"25s"`.
-    #[serde(deserialize_with = "time")]
-    pub drain: Duration,
-    /// As `worker.unmatched`. Default `"skip"`.
-    pub unmatched: Unmatched,
-    /// Further queues, by name. Default: none.
-    pub separate: BTreeMap<String, SeparateQueue>,
-}
-
-/// A further queue, to which the gateway sends the events of [chosen tenants](../guides/limits.md#separate-sqs-queues).
-/// The other settings of `[queue]` apply to each queue separately.
-#[derive(Default, Deserialize)]
-#[serde(default, deny_unknown_fields)]
-pub(super) struct SeparateQueue {
-    /// The queue's URL. Required.
-    pub url: Option<String>,
-    /// The URL of its dead-letter queue. Default: dead letters stay in their queue.
-    pub dead_letters: Option<String>,
-}
-
-/// The part of [the gateway's `[limits]`](#limits) that concerns a worker.
-#[derive(Default, Deserialize)]
-#[serde(default, deny_unknown_fields)]
-pub(super) struct WorkerLimits {
-    /// `"process"` applies each `max_per_second` in every worker separately. `"fleet"`
-    /// [shares it](../guides/limits.md#rates-in-a-fleet) between the live workers. Default `"process"`.
-    pub scope: LimitScope,
-}
-
-impl Default for Queue {
-    fn default() -> Self {
         let limits = Limits::default();
         Self {
             unmatched: Unmatched::default(),
-            separate: BTreeMap::new(),
-            url: None,
-            dead_letters: None,
-            region: None,
-            endpoint: None,
-            access_key: None,
-            secret: None,
             visibility: limits.visibility,
             max_in_flight: limits.max_in_flight,
             max_bytes: Size(limits.max_bytes),
             drain: limits.drain,
+            dead_letters: None,
+            admin_listen: None,
         }
     }
 }
@@ -421,46 +312,6 @@ impl Parking {
             )
         })
     }
-}
-
-/// The HTTP listener for health checks, metrics, and the `parked` and `destinations` commands.
-#[derive(Deserialize)]
-#[serde(default, deny_unknown_fields)]
-pub(super) struct Admin {
-    /// The address and port. Default `"127.0.0.1:8090"`.
-    pub listen: SocketAddr,
-    /// The host names that clients use for this listener, without a port. If set, `/destinations` and commands
-    /// return 403 unless the `Host` header is one of these names, an IP address or `localhost`. Default: any name is
-    /// accepted.
-    pub hosts: Vec<String>,
-    /// A secret reference to a token of at least 16 characters, which requests must send as
-    /// `Authorization: Bearer TOKEN`. Requests without the token get 401, except for `/healthz` and `/readyz`. The
-    /// worker's commands read the token from this file. Default:
-    /// [a generated token](../operations/one-machine.md#admin-listener), which `/metrics` does not need.
-    pub token: Option<SecretRef>,
-}
-
-impl Default for Admin {
-    fn default() -> Self {
-        Self {
-            listen: SocketAddr::from(([127, 0, 0, 1], 8090)),
-            hosts: Vec::new(),
-            token: None,
-        }
-    }
-}
-
-/// Settings for requests to AWS: the queue, the parking table, secrets and warehouse stages.
-#[derive(Default, Deserialize)]
-#[serde(default, deny_unknown_fields)]
-pub(super) struct Aws {
-    /// The [forward proxy](../guides/destinations.md#proxies): `"environment"`, an `http://` URL, or `"env:NAME"` or
-    /// `"file:PATH"` that holds the URL. Default: none.
-    pub proxy: Option<String>,
-    /// The interval at which the `"secretsmanager:NAME"` and `"ssm:NAME"` secrets of destinations are fetched again.
-    /// With `"0s"`, they are fetched again only at a reload. Default `"1m"`.
-    #[serde(deserialize_with = "optional_time")]
-    pub secret_refresh: Option<Duration>,
 }
 
 /// The [retry policy](../guides/failures.md#retries) for attempts that fail with a temporary error.
@@ -579,27 +430,6 @@ impl Default for Horizon {
             dead_letter_retention: horizon.dead_letter_retention,
             parking_age: horizon.parking_age,
             retry_window: horizon.retry_window,
-        }
-    }
-}
-
-/// The outbox table that a relay publishes. A file with this section configures [a relay](../guides/postgres.md#the-outbox) instead
-/// of a worker, and cannot have `[queue]`, `[[routes]]` or `[parking]`.
-#[derive(Deserialize)]
-#[serde(default, deny_unknown_fields)]
-pub(super) struct Outbox {
-    /// The name of the database in `[databases]` that contains the outbox. Required.
-    pub database: Option<String>,
-    /// The delay before polling again when there are no rows to send, up to 1 minute. Default `"200ms"`.
-    #[serde(deserialize_with = "time")]
-    pub poll: Duration,
-}
-
-impl Default for Outbox {
-    fn default() -> Self {
-        Self {
-            database: None,
-            poll: Duration::from_millis(200),
         }
     }
 }

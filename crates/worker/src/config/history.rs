@@ -1,14 +1,12 @@
 //! Converts `[history]` to settings, and checks its store.
 
-use std::path::Path;
-
-use hookgate_config::problem::{KeyPath, Problem, Problems};
+use hookgate_config::problem::{KeyPath, Problem};
 use hookgate_history::{HistorySettings, HistoryStore, Location, Retention};
 use hookgate_postgres::Purpose;
 
-use super::file::{File, History};
-use super::loader::{Loader, SecretSource};
-use super::{database, load_file};
+use super::database;
+use super::file::{History, ParsedSections};
+use super::loader::Loader;
 use crate::config::bounds;
 
 /// Below this size, the empty tables of the partitions would take much of the space.
@@ -22,7 +20,7 @@ fn retention(section: &History) -> Retention {
 }
 
 /// Returns `None` if there is no such section, or if a secret of its database is unusable or skipped.
-pub(super) fn read(file: &File, loader: &mut Loader<'_>) -> Option<HistorySettings> {
+pub(super) fn read(file: &ParsedSections, loader: &mut Loader<'_>) -> Option<HistorySettings> {
     let section = file.history.as_ref()?;
     let key_path = |key| KeyPath::new(&["history", key]);
     loader.reject(
@@ -64,28 +62,12 @@ pub(super) fn read(file: &File, loader: &mut Loader<'_>) -> Option<HistorySettin
     })
 }
 
-/// Like [`read`], for a worker that runs by itself. An unusable secret is only a warning, so that it cannot stop deliveries.
-/// Call this after reading the other sections, for which the same secret would be an error.
-pub(super) fn read_or_unavailable(file: &File, loader: &mut Loader<'_>) -> Option<HistorySettings> {
-    let secrets = std::mem::replace(&mut loader.secrets, SecretSource::Skip);
-    read(file, loader);
-    loader.secrets = secrets;
-    loader
-        .with_warnings(|loader| read(file, loader))
-        .or(file.history.as_ref().map(unavailable_settings))
-}
-
 /// Returns settings for a database whose secrets are unusable. Recording then fails as it does during an outage.
 pub(super) fn unavailable_settings(section: &History) -> HistorySettings {
     HistorySettings {
         location: database::unavailable_store(String::new()),
         retention: retention(section),
     }
-}
-
-/// Reads only `[history]` and its database from a worker's file.
-pub(crate) fn load(path: &Path) -> Result<Option<HistorySettings>, Problems> {
-    Ok(load_file(path, |file, loader| Some(read(&file, loader)))?.settings)
 }
 
 /// Connects to the store. A problem is only a warning, because events are delivered without the history. This function

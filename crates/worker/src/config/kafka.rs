@@ -137,7 +137,7 @@ mod tests {
             ("queue = 'http://127.0.0.1:1/0/other.fifo'", true),
         ] {
             let text = format!(
-                "[queue]\nurl = 'http://127.0.0.1:1/0/events.fifo'\n[[routes]]\nto = ['app']\n\
+                "[[routes]]\nto = ['app']\n\
                  [destinations.app]\nwrap_cloudevents = true\n{target}"
             );
             let problems =

@@ -15,7 +15,25 @@ use hookgate_net::proxy::Proxy;
 use hookgate_worker_aws::client::AccessKey;
 use ring::digest::{Context, SHA256};
 
-use super::Loaded;
+/// A configuration that was loaded without errors.
+pub(crate) struct Loaded<T> {
+    /// The validated settings.
+    pub settings: T,
+    /// The warnings found while loading.
+    pub problems: Problems,
+    /// The parsed document, which maps keys to line numbers.
+    pub document: Document,
+}
+
+impl<T> Loaded<T> {
+    pub fn map<U>(self, convert: impl FnOnce(T) -> U) -> Loaded<U> {
+        Loaded {
+            settings: convert(self.settings),
+            problems: self.problems,
+            document: self.document,
+        }
+    }
+}
 
 /// Where a [`Loader`] gets the values of secrets.
 pub(super) enum SecretSource<'a> {
@@ -134,21 +152,6 @@ impl<'a> Loader<'a> {
         if self.seen_problems.insert(problem.clone()) {
             self.problems.push(problem);
         }
-    }
-
-    /// Calls `read`, and reports the errors that it finds as warnings.
-    pub fn with_warnings<T>(&mut self, read: impl FnOnce(&mut Self) -> T) -> T {
-        let previous_count = self.problems.len();
-        let first_error = self.first_error.clone();
-        let value = read(self);
-        for problem in self.problems[previous_count..]
-            .iter_mut()
-            .filter(|problem| problem.severity == Severity::Error)
-        {
-            problem.severity = Severity::Warning;
-        }
-        self.first_error = first_error;
-        value
     }
 
     pub fn warn(&mut self, at: KeyPath, message: impl Into<String>) {

@@ -13,12 +13,12 @@ use hookgate_destinations::merge::{
 use hookgate_postgres::Database;
 use hookgate_schema::{Destination as Written, Merge as Table};
 
-use super::file::File;
+use super::file::ParsedSections;
 use super::loader::Loader;
 use super::{database, destination, read_access_key};
 
 pub(super) fn read(
-    file: &File,
+    file: &ParsedSections,
     (section, merge): (&Written, &Table),
     destination: &KeyPath,
     loader: &mut Loader<'_>,

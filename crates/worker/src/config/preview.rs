@@ -2,7 +2,7 @@
 
 use hookgate_destinations::ConfiguredDestination;
 
-use super::file::{DeclaredDestination, File, Tenant};
+use super::file::{DeclaredDestination, ParsedSections, Tenant};
 use super::loader::SecretSource;
 use super::sections::WorkerSections;
 use super::{destinations, reshape, routes};
@@ -72,7 +72,7 @@ impl WorkerSections {
 
     fn previewed_destination(
         &self,
-        file: &File,
+        file: &ParsedSections,
         declared: &DeclaredDestination<'_>,
         audience: Audience,
     ) -> PreviewedDestination {

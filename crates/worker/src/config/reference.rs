@@ -2,26 +2,19 @@
 
 use hookgate_config::reference;
 
+use super::file::{ParsedSections, Payloads};
+use super::relay::file::RelayFile;
+
 const REFERENCE_PAGE: &str = include_str!("../../../../docs/reference/configuration.md");
 
-/// Returns the reference's example of a `worker.toml`.
-fn worker_example() -> &'static str {
-    let (_, part) = REFERENCE_PAGE
-        .split_once("## Keys of `worker.toml` only")
-        .unwrap();
-    reference::first_example(part).unwrap()
-}
+const RELAY_HEADING: &str = "## Keys of `relay.toml`";
 
 #[test]
 fn every_key_is_in_the_reference_with_its_default() {
-    let example = worker_example();
+    let relay_part = REFERENCE_PAGE.split_once(RELAY_HEADING).unwrap().1;
     let worker_part = &REFERENCE_PAGE[REFERENCE_PAGE.find("## `[destinations.NAME]`").unwrap()..];
     for section in worker_part.split("## `").skip(1) {
         let (table, text) = section.split_once('`').unwrap();
-        // Only `hookgate.toml` has this table.
-        if table == "[worker]" {
-            continue;
-        }
         let mut documented_keys = Vec::new();
         for row in text.lines().filter_map(|line| line.strip_prefix("| `")) {
             assert!(
@@ -30,21 +23,23 @@ fn every_key_is_in_the_reference_with_its_default() {
             );
             documented_keys.extend(row.split('`').next());
         }
-        let heading = table.replace("destinations.NAME]", "destinations.billing]");
-        let with_unknown_key = if example.contains(&heading) {
-            example.replacen(&format!("{heading}\n"), &format!("{heading}\nx = 1\n"), 1)
+        let with_unknown_key = format!("{table}\nx = 1\n");
+        let error = if relay_part.contains(&format!("### `{table}`")) {
+            toml::from_str::<RelayFile>(&with_unknown_key).err()
+        } else if table == "[payloads]" {
+            toml::from_str::<Payloads>("x = 1").err()
         } else {
-            format!("{example}\n{table}\nx = 1\n")
+            toml::from_str::<ParsedSections>(&with_unknown_key).err()
         };
-        let error = toml::from_str::<super::File>(&with_unknown_key)
-            .err()
-            .unwrap()
-            .to_string();
+        let error = error.unwrap().to_string();
         assert_eq!(reference::expected_keys(&error), documented_keys, "{table}");
     }
 }
 
 #[test]
 fn the_example_in_the_reference_is_a_valid_configuration() {
-    super::tests::load_text(worker_example(), &[]).unwrap();
+    let relay_part = REFERENCE_PAGE.split_once(RELAY_HEADING).unwrap().1;
+    let file = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&file, reference::first_example(relay_part).unwrap()).unwrap();
+    super::relay::load(file.path(), true).unwrap();
 }

@@ -17,14 +17,14 @@ use hookgate_template::program::{Program, TransformSource};
 use hookgate_template::{FORM, Format, Template, validate};
 use http::HeaderName;
 
-use super::file::{File, Retry, is_in_tenant, table_of};
+use super::file::{ParsedSections, Retry, is_in_tenant};
 use super::loader::{Fingerprint, Loader, SecretSource};
 
 const MAX_HEADERS: usize = 32;
 
 /// Compiles a filter or template. Those of the API's tenants run in the sandbox.
 pub(super) fn compile_script(
-    file: &File,
+    file: &ParsedSections,
     source: &str,
     (format, step): (Format, ReshapeStep),
     at: &KeyPath,
@@ -70,34 +70,9 @@ pub(super) fn compile_script(
     Some(script)
 }
 
-/// Reports each filter and each step as an error, for a program that would ignore it.
-pub(super) fn reject_all(file: &File, message: &str, loader: &mut Loader<'_>) {
-    for declared in file.all_destinations() {
-        for key in declared.section.engine_keys() {
-            loader.error(declared.at.then(key), message);
-        }
-    }
-    let tenant_routes = file
-        .tenants
-        .iter()
-        .map(|(tenant, tenant_section)| (Some(&**tenant), &tenant_section.routes));
-    for (owner, routes) in tenant_routes.chain([(None, &file.routes)]) {
-        for (index, _) in routes
-            .iter()
-            .enumerate()
-            .filter(|(_, route)| route.when.is_some())
-        {
-            loader.error(
-                table_of(owner).then("routes").element(index).then("when"),
-                message,
-            );
-        }
-    }
-}
-
 /// Returns `None` if the destination gets events unchanged. A step that has an error is left out, and the error is recorded.
 pub(super) fn read(
-    file: &File,
+    file: &ParsedSections,
     section: &Written,
     at: &KeyPath,
     loader: &mut Loader<'_>,
@@ -124,7 +99,7 @@ pub(super) fn read(
 }
 
 fn read_refetch(
-    file: &File,
+    file: &ParsedSections,
     table: &RefetchTable,
     at: &KeyPath,
     loader: &mut Loader<'_>,
@@ -177,7 +152,7 @@ fn is_redaction(section: &Written) -> bool {
 }
 
 fn read_transform(
-    file: &File,
+    file: &ParsedSections,
     section: &Written,
     at: &KeyPath,
     loader: &mut Loader<'_>,
@@ -186,8 +161,7 @@ fn read_transform(
     let conflict_message =
         "this key cannot be combined with `first_sequence`, because items have no sequence numbers";
     loader.reject(at.clone(), section.first_sequence.map(|_| conflict_message));
-    let no_sandbox_message = "this program has no WebAssembly sandbox\nhint: move the destination to hookgate.toml, and run `hookgate serve --role worker`";
-    let programs = loader.ok_or_report(at, file.programs.as_ref().ok_or(no_sandbox_message))?;
+    let programs = loader.ok_or_report(at, file.programs.as_ref().ok_or("there is no sandbox"))?;
     let path = section
         .transform_file()
         .map(|path| loader.directory.join(path));
@@ -282,7 +256,7 @@ fn header_name(
 }
 
 fn read_template(
-    file: &File,
+    file: &ParsedSections,
     (section, table): (&Written, &TemplateTable),
     at: &KeyPath,
     loader: &mut Loader<'_>,

@@ -12,7 +12,7 @@ use hookgate_message::Name;
 use hookgate_schema::{Destination, Route as Written};
 use hookgate_template::Format;
 
-use super::file::{File, is_in_tenant, table_of};
+use super::file::{ParsedSections, is_in_tenant, table_of};
 use super::loader::Loader;
 use super::{pattern_lint, reshape};
 
@@ -23,9 +23,9 @@ const MAX_NAME_LENGTH: usize = 63;
 #[derive(Clone, Copy)]
 struct RouteScope<'a> {
     /// The file with the tenants' destinations.
-    file: &'a File,
+    file: &'a ParsedSections,
     /// For a tenant of the management API: the configuration file, which has the global destinations.
-    outer: Option<&'a File>,
+    outer: Option<&'a ParsedSections>,
 }
 
 impl RouteScope<'_> {
@@ -35,14 +35,17 @@ impl RouteScope<'_> {
 }
 
 /// Returns the valid routes with their places in the file. The global routes come first.
-pub(super) fn read(file: &File, loader: &mut Loader<'_>) -> Vec<(KeyPath, FilteredRoute)> {
+pub(super) fn read(
+    file: &ParsedSections,
+    loader: &mut Loader<'_>,
+) -> Vec<(KeyPath, FilteredRoute)> {
     read_all(RouteScope { file, outer: None }, loader)
 }
 
 /// Like [`read`], for a tenant that is not in the configuration file `outer`.
 pub(super) fn read_for_api_tenant(
-    file: &File,
-    outer: &File,
+    file: &ParsedSections,
+    outer: &ParsedSections,
     loader: &mut Loader<'_>,
 ) -> Vec<(KeyPath, FilteredRoute)> {
     read_all(
@@ -56,8 +59,8 @@ pub(super) fn read_for_api_tenant(
 
 /// Returns only a tenant's routes. `outer` is the configuration file, if the tenant is not in it.
 pub(super) fn for_tenant(
-    file: &File,
-    outer: Option<&File>,
+    file: &ParsedSections,
+    outer: Option<&ParsedSections>,
     tenant: &str,
     loader: &mut Loader<'_>,
 ) -> Vec<(KeyPath, FilteredRoute)> {
@@ -74,7 +77,10 @@ pub(super) fn for_tenant(
 }
 
 /// Returns only the global routes.
-pub(super) fn read_global(file: &File, loader: &mut Loader<'_>) -> Vec<(KeyPath, FilteredRoute)> {
+pub(super) fn read_global(
+    file: &ParsedSections,
+    loader: &mut Loader<'_>,
+) -> Vec<(KeyPath, FilteredRoute)> {
     read_list(RouteScope { file, outer: None }, None, &file.routes, loader)
 }
 
@@ -98,7 +104,10 @@ fn read_list(
 }
 
 /// Indexes routes that begin with the global ones. `file` has their tenants.
-pub(super) fn build_index(file: &File, routes: &[(KeyPath, FilteredRoute)]) -> RouteIndex {
+pub(super) fn build_index(
+    file: &ParsedSections,
+    routes: &[(KeyPath, FilteredRoute)],
+) -> RouteIndex {
     let tenants = file.tenants.iter().map(|(name, tenant)| {
         let rule = TenantRule {
             unmatched: tenant.unmatched,
@@ -108,7 +117,7 @@ pub(super) fn build_index(file: &File, routes: &[(KeyPath, FilteredRoute)]) -> R
     });
     let mut index = RouteIndex::with_filters(routes.iter().map(|(_, route)| route.clone()));
     index.unmatched = UnmatchedRules {
-        default: file.queue.unmatched,
+        default: file.worker.unmatched,
         tenants: tenants.collect(),
     };
     index.global_routes = routes.partition_point(|(at, _)| !is_in_tenant(at));

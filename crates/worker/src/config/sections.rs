@@ -1,6 +1,6 @@
 //! The worker's sections of a configuration file, from which a worker is started and reloaded.
 
-use std::collections::{BTreeMap, BTreeSet, HashSet};
+use std::collections::{BTreeSet, HashSet};
 use std::fmt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -11,15 +11,11 @@ use hookgate_engine::routing::Routing;
 use hookgate_history::{HistorySettings, Location};
 use hookgate_net::proxy::Proxy;
 use hookgate_parking::any::ParkingSettings;
-use hookgate_schema::{Destination, LimitScope, Route, Unmatched};
-use hookgate_template::program::ProgramLoader;
+use hookgate_schema::{LimitScope, Route, Unmatched};
 
 use super::coverage::{self, RoutedSource};
 use super::database::NamedDatabase;
-pub use super::file::ApiUse;
-use super::file::{
-    Database, File, History, Horizon, Parking, Queue, Retry, Tenant, WorkerLimits, WorkerTable,
-};
+use super::file::{Database, ParsedSections};
 use super::loader::{Loader, SecretSource};
 use super::{
     MigrationTargets, database, destinations, history, ignored_proxy_note, migration_targets,
@@ -28,45 +24,9 @@ use super::{
 use crate::assembly::plan::WorkerPlan;
 use crate::config::bounds;
 
-/// The worker's tables of `hookgate.toml`, as they were parsed.
-pub struct ParsedSections {
-    /// `[worker]`
-    pub worker: WorkerTable,
-    /// `[retry]`
-    pub retry: Retry,
-    /// `limits.scope`
-    pub limit_scope: LimitScope,
-    /// `[parking]`
-    pub parking: Parking,
-    /// `[horizon]`
-    pub horizon: Horizon,
-    /// `[history]`
-    pub history: Option<History>,
-    /// `[databases]`
-    pub databases: BTreeMap<String, Database>,
-    /// `[destinations]`
-    pub destinations: BTreeMap<String, Destination>,
-    /// `[[routes]]`
-    pub routes: Vec<Route>,
-    /// All tenants of the file, with their destinations and routes.
-    pub tenants: BTreeMap<String, Tenant>,
-    /// The names of the file's shared sources, without their owners.
-    pub shared_sources: BTreeSet<String>,
-    /// Set if the file has `[api]`.
-    pub api: Option<ApiUse>,
-    /// The sandbox for transforms, and for the templates of the API's tenants.
-    pub programs: Arc<dyn ProgramLoader>,
-    /// The URLs of the SQS queues to which the gateway sends.
-    pub queues: Vec<String>,
-    /// `store.database`, if the claim store is in PostgreSQL.
-    pub claims_database: Option<String>,
-    /// The name of the queue's database.
-    pub queue_database: Option<String>,
-}
-
 /// The worker's sections, before any secret is read.
 pub struct WorkerSections {
-    pub(super) file: File,
+    pub(super) file: ParsedSections,
     /// The directory against which relative paths are resolved.
     pub(super) directory: PathBuf,
     pub(super) aws_proxy: Option<Proxy>,
@@ -81,41 +41,10 @@ impl fmt::Debug for WorkerSections {
 
 impl WorkerSections {
     /// Takes the sections of a file in `directory`.
-    pub fn new(parsed: ParsedSections, directory: &Path, aws_proxy: Option<Proxy>) -> Self {
-        let worker = parsed.worker;
-        let mut parking = parsed.parking;
-        if !parking.is_chosen() {
-            parking.database.clone_from(&parsed.queue_database);
+    pub fn new(mut file: ParsedSections, directory: &Path, aws_proxy: Option<Proxy>) -> Self {
+        if !file.parking.is_chosen() {
+            file.parking.database.clone_from(&file.queue_database);
         }
-        let file = File {
-            queue: Queue {
-                visibility: worker.visibility,
-                max_in_flight: worker.max_in_flight,
-                max_bytes: worker.max_bytes,
-                drain: worker.drain,
-                unmatched: worker.unmatched,
-                dead_letters: worker.dead_letters,
-                ..Queue::default()
-            },
-            retry: parsed.retry,
-            limits: WorkerLimits {
-                scope: parsed.limit_scope,
-            },
-            parking,
-            horizon: parsed.horizon,
-            history: parsed.history,
-            databases: parsed.databases,
-            destinations: parsed.destinations,
-            routes: parsed.routes,
-            tenants: parsed.tenants,
-            shared_sources: parsed.shared_sources,
-            api: parsed.api,
-            programs: Some(parsed.programs),
-            gateway_queues: parsed.queues,
-            claims_database: parsed.claims_database,
-            queue_database: parsed.queue_database,
-            ..File::default()
-        };
         Self {
             file,
             directory: directory.to_owned(),
@@ -149,7 +78,7 @@ impl WorkerSections {
 
     /// Returns `worker.unmatched`.
     pub fn unmatched(&self) -> Unmatched {
-        self.file.queue.unmatched
+        self.file.worker.unmatched
     }
 
     /// Returns the names of the file's shared sources, without their owners.
@@ -159,12 +88,12 @@ impl WorkerSections {
 
     /// Returns `limits.scope`.
     pub fn limit_scope(&self) -> LimitScope {
-        self.file.limits.scope
+        self.file.limit_scope
     }
 
     /// Returns the URL in `worker.dead_letters`.
     pub fn dead_letters(&self) -> Option<&str> {
-        self.file.queue.dead_letters.as_deref()
+        self.file.worker.dead_letters.as_deref()
     }
 
     /// Returns whether the file, or a queue in PostgreSQL, decides where the parking store is.
@@ -248,10 +177,10 @@ impl WorkerSections {
         (plan, problems)
     }
 
-    fn build(&self, loader: &mut Loader<'_>) -> Option<WorkerPlan> {
+    pub(super) fn build(&self, loader: &mut Loader<'_>) -> Option<WorkerPlan> {
         let file = &self.file;
         let parking = read_parking(file, loader).filter(|_| loader.first_error.is_none());
-        let limits = read_limits(&file.queue, &KeyPath::new(&["worker"]), loader);
+        let limits = read_limits(&file.worker, loader);
         let (destinations, declarations) = destinations::read(file, loader);
         let routes = routes::build_index(file, &routes::read(file, loader));
         let mut routing = Routing::new(
@@ -435,7 +364,7 @@ impl WorkerSections {
     fn read<T>(
         &self,
         environment: &dyn Environment,
-        read: impl FnOnce(&File, &mut Loader<'_>) -> Option<T>,
+        read: impl FnOnce(&ParsedSections, &mut Loader<'_>) -> Option<T>,
     ) -> Result<T, Vec<Problem>> {
         let mut loader = self.loader(SecretSource::Given(environment));
         let value = read(&self.file, &mut loader).filter(|_| loader.first_error.is_none());
@@ -443,7 +372,7 @@ impl WorkerSections {
     }
 }
 
-fn control_location(file: &File, loader: &mut Loader<'_>) -> Option<Location> {
+fn control_location(file: &ParsedSections, loader: &mut Loader<'_>) -> Option<Location> {
     let name = file.api.as_ref()?.database.as_ref()?;
     database::store_location(
         file,

@@ -11,7 +11,7 @@ use hookgate_engine::routing::route::source::SourceRules;
 use hookgate_engine::routing::{ActiveDestinations, activate};
 
 use super::coverage::{self, RoutedSource};
-use super::file::{File, Queue, Retry, Tenant};
+use super::file::{ParsedSections, Retry, Tenant, WorkerTable};
 use super::loader::SecretSource;
 use super::sections::WorkerSections;
 use super::{destinations, routes};
@@ -51,18 +51,18 @@ impl KeptParts {
 }
 
 impl WorkerSections {
-    pub(super) fn tenant_file(&self, name: &str, tenant: Tenant) -> File {
-        File {
-            queue: Queue {
+    pub(super) fn tenant_file(&self, name: &str, tenant: Tenant) -> ParsedSections {
+        ParsedSections {
+            worker: WorkerTable {
                 unmatched: self.unmatched(),
-                ..Queue::default()
+                ..WorkerTable::default()
             },
             retry: Retry { ..self.file.retry },
             tenants: [(name.to_owned(), tenant)].into(),
             programs: self.file.programs.clone(),
             is_api_tenant: true,
-            gateway_queues: self.file.gateway_queues.clone(),
-            ..File::default()
+            queues: self.file.queues.clone(),
+            ..ParsedSections::default()
         }
     }
 

@@ -1,8 +1,20 @@
+use hookgate_config::document::Shape;
+use hookgate_config::problem::Problems;
+
+use super::loader::Loaded;
+use super::sections::WorkerSections;
 use super::*;
+use crate::assembly::plan::WorkerPlan;
+
+impl Shape for ParsedSections {
+    fn is_table(keys: &[&str]) -> bool {
+        file::is_worker_table(keys)
+    }
+}
 
 const VALID_CONFIG: &str = r#"
-[queue]
-url = "http://127.0.0.1:9324/000000000000/events.fifo"
+[worker]
+max_in_flight = 100
 
 [destinations.orders]
 url = "http://127.0.0.1:1/"
@@ -14,17 +26,20 @@ to = ["orders"]
 "#;
 
 /// Loads a configuration from a temporary directory that also contains `files`.
-pub(super) fn load_text(text: &str, files: &[(&str, &str)]) -> Result<Loaded, Problems> {
+pub(super) fn load_text(
+    text: &str,
+    files: &[(&str, &str)],
+) -> Result<Loaded<WorkerPlan>, Problems> {
     let directory = tempfile::tempdir().unwrap();
-    for (name, text) in files.iter().chain([&("worker.toml", text)]) {
+    for (name, text) in files.iter().chain([&("hookgate.toml", text)]) {
         std::fs::write(directory.path().join(name), text).unwrap();
     }
-    load_file(&directory.path().join("worker.toml"), |file, loader| {
-        Some(read_worker_only(&file, loader)?.0)
+    Loader::load(&directory.path().join("hookgate.toml"), |file, loader| {
+        WorkerSections::new(file, loader.directory, None).build(loader)
     })
 }
 
-fn problem_report(loaded: Result<Loaded, Problems>) -> String {
+fn problem_report(loaded: Result<Loaded<WorkerPlan>, Problems>) -> String {
     loaded
         .map_or_else(|problems| problems, |loaded| loaded.problems)
         .to_string()
@@ -41,13 +56,11 @@ fn a_minimal_file_loads_however_an_editor_saved_it() {
             settings, problems, ..
         } = load_text(&text, &[]).unwrap();
         assert_eq!(problems.iter().count(), 0, "{problems}");
-        assert_eq!(settings.queue.endpoint.unwrap(), "http://127.0.0.1:9324");
-        assert_eq!(settings.queue.region.unwrap(), "us-east-1");
         assert!(
             matches!(settings.parking, ParkingSettings::File(at) if at.is_absolute() && at.ends_with("parking"))
         );
         assert_eq!(settings.limits.max_in_flight, 100);
-        assert!(settings.destinations.contains_key("orders"));
+        assert!(settings.routing.get("orders").is_some());
     }
 }
 
@@ -75,35 +88,23 @@ fn a_pasted_character_that_breaks_a_line_is_named() {
 }
 
 #[test]
-fn the_region_of_an_aws_queue_is_read_from_its_url() {
-    let url = "https://sqs.eu-west-1.amazonaws.com/123/hookgate.fifo";
-    let text = VALID_CONFIG.replace("http://127.0.0.1:9324/000000000000/events.fifo", url);
-    let queue = load_text(&text, &[]).unwrap().settings.queue;
-    assert_eq!(
-        (queue.region.as_deref(), queue.endpoint),
-        (Some("eu-west-1"), None)
-    );
-}
-
-#[test]
 fn byte_sizes_and_zero_durations_need_no_unit() {
-    let text = VALID_CONFIG.replace("[queue]", "[queue]\nmax_bytes = '4096'\ndrain = '0'");
+    let text = VALID_CONFIG.replace("[worker]", "[worker]\nmax_bytes = '4096'\ndrain = '0'");
     let limits = load_text(&text, &[]).unwrap().settings.limits;
     assert_eq!((limits.max_bytes, limits.drain.as_nanos()), (4096, 0));
 }
 
 #[test]
 fn every_error_is_reported_once_with_its_line_and_without_secrets() {
-    let text = "[queue]\nurl = 'http://127.0.0.1:1/events'\nvisiblity = '1m'\ndrain = 25\nmax_in_flight = 0\n\
+    let text = "[worker]\nmax_bytes = '1MiB'\nvisiblity = '1m'\ndrain = 25\nmax_in_flight = 0\n\
         [destinations.orders]\nurl = 'http://10.0.0.1/hunter2'\nsecrets = 'hunter2'\ntimeout = '13h'\n\
         [destinations.mail]\nsecrets = ['hunter2']\n\
         [[routes]]\nto = ['order']\n[[routes]]\nsorce = 'x'\n";
     let report_text = problem_report(load_text(text, &[]));
     for expected in [
-        ":2: error: queue.url: this is not a FIFO queue",
-        ":3: error: queue.visiblity: unknown key\n  hint: did you mean `visibility`?",
-        ":4: error: queue.drain: 25 has no unit\n  hint: write \"25s\"",
-        ":5: error: queue.max_in_flight: the value must be greater than zero",
+        ":3: error: worker.visiblity: unknown key\n  hint: did you mean `visibility`?",
+        ":4: error: worker.drain: 25 has no unit\n  hint: write \"25s\"",
+        ":5: error: worker.max_in_flight: the value must be greater than zero",
         ":7: error: destinations.orders.url: 10.0.0.1 is not a public address",
         ":8: error: destinations.orders.secrets: the value is a string, but must be a list",
         ":9: error: destinations.orders.timeout: the value must not exceed 12 hours",
@@ -112,7 +113,7 @@ fn every_error_is_reported_once_with_its_line_and_without_secrets() {
         ":13: error: routes[0].to: there is no destination `order`\n  hint: did you mean `orders`?",
         ":14: error: routes[1].to: this key is required",
         ":15: error: routes[1].sorce: unknown key",
-        "12 problems",
+        "11 problems",
     ] {
         assert!(report_text.contains(expected), "{expected}: {report_text}");
     }
@@ -138,9 +139,9 @@ fn settings_that_cannot_work_as_intended_are_reported() {
             "error: destinations.orders: no route uses this destination",
         ),
         (
-            "[queue]",
-            "[queue]\nvisibility = '2s'",
-            "error: queue.visibility: the value must be between 3 seconds",
+            "[worker]",
+            "[worker]\nvisibility = '2s'",
+            "error: worker.visibility: the value must be between 3 seconds",
         ),
         (
             "127.0.0.1:1/",
@@ -168,79 +169,19 @@ fn settings_that_cannot_work_as_intended_are_reported() {
 
 #[test]
 fn a_secrets_file_is_read_as_the_gateway_reads_it() {
-    let text = VALID_CONFIG.replace("[queue]", "[queue]\naccess_key = 'a'\nsecret = 'file:key'");
-    let key = load_text(&text, &[("key", "secret\r\n")])
-        .unwrap()
-        .settings
-        .key;
-    assert_eq!(*key.unwrap().secret, "secret");
-    let report_with_bom = problem_report(load_text(&text, &[("key", "\u{feff}secret")]));
+    let text = VALID_CONFIG.replace("allow_private", "secrets = ['file:key']\nallow_private");
+    let report = |secret| problem_report(load_text(&text, &[("key", secret)]));
+    assert!(report("sixteen-bytes-ok\r\n").starts_with("no problems"));
+    let report_with_bom = report("\u{feff}sixteen-bytes-ok");
     assert!(
         report_with_bom.contains("byte order mark"),
         "{report_with_bom}"
     );
 }
 
-fn load_with_gateway(text: &str, url: &str) -> Result<Loaded, Problems> {
-    let directory = tempfile::tempdir().unwrap();
-    let path = directory.path().join("hookgate.toml");
-    std::fs::write(&path, text).unwrap();
-    std::fs::write(path.with_file_name("b.key"), "secret").unwrap();
-    let loaded = gateway::load_with(
-        &path,
-        &gateway::DestinationFlags {
-            url,
-            function: None,
-            secrets: &[],
-            allow_private: false,
-        },
-        hookgate_net::forward::RequestMode::default(),
-        false,
-    );
-    Ok(loaded?.map(|(worker, _)| worker))
-}
-
-const LISTEN_SECTION: &str =
-    "[queue.listen]\naccess_keys = { a = 'file:a.key', b = 'file:b.key' }\n";
-
-#[test]
-fn the_queue_location_is_read_from_the_gateway_config() {
-    for (extra, at) in [
-        ("", "http://127.0.0.1:9324"),
-        (
-            "address = '[::]:7'\ntls_certificate = 'c'",
-            "https://[::1]:7",
-        ),
-    ] {
-        let worker = load_with_gateway(&format!("{LISTEN_SECTION}{extra}"), "http://[::1]:1")
-            .unwrap()
-            .settings;
-        assert_eq!(worker.queue.url, format!("{at}/000000000000/events.fifo"));
-        assert_eq!(worker.key.unwrap().id, "b");
-    }
-}
-
-#[test]
-fn settings_missing_from_the_gateway_config_are_reported() {
-    for (text, expected) in [
-        ("[server]", "the section [queue.listen] is missing"),
-        (
-            "[queue.listen]",
-            "create a key with `hookgate queue keys new`",
-        ),
-        ("queue.listen.address = '127.0.0.1:0'", "set a fixed port"),
-        ("queue.kind = 'memory'", "cannot be consumed"),
-        ("queue.kind = 'sqs'", "queue.sqs.url: this key is required"),
-        (LISTEN_SECTION, "add `--allow-private`"),
-    ] {
-        let report_text = problem_report(load_with_gateway(text, "http://10.0.0.1/"));
-        assert!(report_text.contains(expected), "{expected}: {report_text}");
-    }
-}
-
 const DATABASE_CONFIG: &str = r#"
-[queue]
-url = "http://127.0.0.1:9324/000000000000/events.fifo"
+[worker]
+max_in_flight = 100
 
 [databases.shop]
 url = "postgres://shop@localhost/shop"
@@ -377,8 +318,7 @@ fn invalid_relay_settings_are_reported() {
     let problems_for = |text: &str| {
         let file = tempfile::NamedTempFile::new().unwrap();
         std::fs::write(&file, text).unwrap();
-        reloadable::ReloadableFile::new(file.path())
-            .load_relay()
+        relay::load(file.path(), true)
             .err()
             .map(|problems| problems.to_string())
     };
@@ -422,7 +362,7 @@ fn invalid_relay_settings_are_reported() {
         (
             "[destinations.b]",
             "[[routes]]\n[destinations.b]",
-            "use separate files",
+            "routes: unknown key",
         ),
     ] {
         let problems_for = problems_for(&valid_config.replace(from, to)).expect(expected);

@@ -21,6 +21,7 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 use crate::cli::admin_client::{AdminClientError, Result, load_running_config, runtime};
+use crate::cli::{is_consumer, is_unconfigured};
 
 const URL_VARIABLE: &str = "HOOKGATE_API_URL";
 const TOKEN_VARIABLE: &str = "HOOKGATE_API_TOKEN";
@@ -42,7 +43,7 @@ pub struct ApiAddress {
 /// The options of a command that uses the API only on request.
 #[derive(Debug, clap::Args)]
 #[command(
-    mut_arg("api", |arg| arg.help("Use the management API at this URL [default: $HOOKGATE_API_URL, if there is no hookgate.toml and no --config]")),
+    mut_arg("api", |arg| arg.help("Use the management API at this URL [default: $HOOKGATE_API_URL, if there is no hookgate.toml, parking/ or --config]")),
     mut_arg("token", |arg| arg.help("Use the management API with this token, as env:NAME or file:PATH [default: $HOOKGATE_API_TOKEN]")),
 )]
 pub struct OptionalApi {
@@ -167,9 +168,9 @@ impl ApiAddress {
     }
 
     /// Returns the URL for a command that can also work without the API. The variable may be set for other commands, and
-    /// for another installation, so it does not override a configuration.
+    /// for another installation, so it overrides neither a configuration nor a consumer's directory.
     fn url_unless_local(&self, config: &Path) -> Option<String> {
-        let has_no_config = config == Path::new("hookgate.toml") && !config.exists();
+        let has_no_config = is_unconfigured(config) && !is_consumer(config);
         self.url().filter(|_| self.api.is_some() || has_no_config)
     }
 

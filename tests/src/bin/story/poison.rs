@@ -3,13 +3,14 @@
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::time::Duration;
 
+use hookgate_tests::gateway;
 use hookgate_tests::wait::{Failure, until};
 use hookgate_tests::worker::{self, Destination, Worker};
 use serde_json::{Value, json};
 use tokio::time::sleep;
 
 use crate::naive::{Queue, body};
-use crate::stage::{ACCESS_KEY, Environment, Instance, with_consumer};
+use crate::stage::{Environment, Instance, with_consumer};
 use crate::table::Row;
 
 pub const ROW: Row<4> = Row {
@@ -28,6 +29,7 @@ pub const ROW: Row<4> = Row {
     ],
 };
 
+const WORKER_FILE: &str = "separate.toml";
 const CUSTOMERS: [&str; 5] = ["ann", "ben", "cat", "dan", "eve"];
 const ROUNDS: [usize; 4] = [1, 2, 3, 4];
 const POISON_EVENT_ID: &str = "ann-2";
@@ -64,15 +66,14 @@ pub async fn run_scenario(stage: &Environment) -> Result<[String; 4], Failure> {
     let shop = Destination::default();
     shop.reject_if(reject_poison);
     let config = format!(
-        "queue = {{ url = '{}', access_key = '{ACCESS_KEY}', secret = 'file:../secret' }}\n\
-         admin.listen = '127.0.0.1:0'\n\
+        "{}\
          destinations.shop = {{ url = 'http://{}/', secrets = ['file:../secret'], allow_private = true }}\n\
          routes = [{{ to = ['shop'] }}]\n",
-        site.queue_url(),
+        worker::listener_config(site.gateway.queue.ok_or("no queue")?, "file:../secret"),
         shop.listen().await?
     );
-    std::fs::write(site.directory.join("worker.toml"), config)?;
-    let _worker = Worker::start(&site.directory, &[]).await?;
+    std::fs::write(site.directory.join(WORKER_FILE), config)?;
+    let _worker = Worker::start_with(&site.directory, &["--config", WORKER_FILE], &[]).await?;
     let lags = send_rounds(&site, None, async || site.until_drained().await).await?;
     let has_all_effects = |customer: &&str| delivered_rounds(&shop, customer) == ROUNDS;
     let other_keys_result = if CUSTOMERS[1..].iter().all(has_all_effects) {
@@ -98,7 +99,11 @@ pub async fn run_scenario(stage: &Environment) -> Result<[String; 4], Failure> {
     };
 
     shop.recover();
-    run_command(&site, &["replay", "--key", "acme.shop.ann"]).await?;
+    run_command(
+        &site,
+        &["parked", "retry", "--wait", "--key", "acme.shop.ann"],
+    )
+    .await?;
     let replayed = match delivered_rounds(&shop, "ann") {
         all if all == ROUNDS => format!("delivered in order (ann-{})", join_numbers(&all)),
         all => format!("delivered in the order {all:?}"),
@@ -156,16 +161,17 @@ fn join_numbers(numbers: &[usize]) -> String {
     numbers.join(", ")
 }
 
-/// Runs a `hookgate-worker` command and returns its output.
+/// Runs a command with the worker's configuration, and returns its output.
 async fn run_command(site: &Instance, arguments: &[&str]) -> Result<Vec<u8>, Failure> {
-    let output = worker::run(&site.directory, arguments).await?;
+    let mut command = gateway::command(&site.directory);
+    let output = command
+        .args(arguments)
+        .args(["--config", WORKER_FILE])
+        .output()
+        .await?;
     if !output.status.success() {
         let printed = String::from_utf8_lossy(&output.stderr);
-        return Err(format!(
-            "`hookgate-worker {}` failed: {printed}",
-            arguments.join(" ")
-        )
-        .into());
+        return Err(format!("`hookgate {}` failed: {printed}", arguments.join(" ")).into());
     }
     Ok(output.stdout)
 }

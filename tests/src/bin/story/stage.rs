@@ -16,7 +16,7 @@ use serde_json::Value;
 
 /// The secret that signs deliveries. It is also the secret of the queue's access key.
 pub const SECRET: &str = "a secret that only this story knows";
-pub const ACCESS_KEY: &str = "story";
+pub const ACCESS_KEY: &str = "worker";
 pub const TIMESTAMP_HEADER: &str = "x-timestamp";
 pub const SIGNATURE_HEADER: &str = "x-signature";
 
@@ -32,7 +32,7 @@ cache = "../compiled"
 
 [queue.listen]
 address = "127.0.0.1:0"
-access_keys.story = "file:../secret"
+access_keys.worker = "file:../secret"
 
 [tenants.acme.sources.shop]
 plugin = "hmac"

@@ -4,16 +4,19 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Output;
 
-use hookgate_tests::gateway::Gateway;
+use hookgate_tests::gateway::{self, Gateway};
 use hookgate_tests::provider::Response;
-use hookgate_tests::worker::{self, Destination, Worker};
+use hookgate_tests::worker::{Destination, Worker};
 use http::HeaderMap;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use super::copy;
 use super::remote_store::RemoteStore;
+use super::{copy, worker_file};
 use crate::setup;
+
+/// The configuration of the separate worker.
+const WORKER_FILE: &str = "separate.toml";
 
 pub const QUEUE_SECRET: &str = "the-secret-of-the-queue-access-key";
 pub const ORDERS_SECRET: &str = "the secret of the source acme/orders";
@@ -118,23 +121,23 @@ impl Deployment {
             for (placeholder, value) in values {
                 text = text.replace(placeholder, value);
             }
-            let name = file.file_name().expect("a name");
-            fs::write(directory.path().join(name), remote.configure(&text)).expect("a file");
+            remote.configure(&text)
         };
         if fixtures.join("data").exists() {
             copy(&fixtures.join("data"), &directory.path().join("data"));
         }
-        configure(
+        let config = configure(
             release_directory(release).join("hookgate.toml"),
             &[("@PLUGIN_CACHE@", setup::PLUGIN_CACHE)],
         );
+        fs::write(directory.path().join("hookgate.toml"), config).expect("a file");
         let gateway = Gateway::serve(directory.path(), &SECRETS).await;
         let ledger = Destination::default();
         let mailer = Destination::default();
         let address = async |destination: &Destination| {
             destination.listen().await.expect("a port").to_string()
         };
-        configure(
+        let worker_toml = configure(
             fixtures.join("worker.toml"),
             &[
                 ("@QUEUE@", &gateway.queue.expect("a queue").to_string()),
@@ -142,6 +145,11 @@ impl Deployment {
                 ("@MAILER@", &address(&mailer).await),
             ],
         );
+        fs::write(
+            directory.path().join(WORKER_FILE),
+            worker_file::moved(&worker_toml),
+        )
+        .expect("a file");
         Self {
             gateway,
             ledger,
@@ -161,7 +169,13 @@ impl Deployment {
     }
 
     pub async fn worker(&self) -> Worker {
-        let started = Worker::start(self.directory.path(), &self.environment()).await;
+        let environment = self.environment();
+        let started = Worker::start_with(
+            self.directory.path(),
+            &["--config", WORKER_FILE],
+            &environment,
+        )
+        .await;
         started.expect("the worker starts")
     }
 
@@ -176,10 +190,13 @@ impl Deployment {
         self.gateway.queued_events().await
     }
 
-    /// Runs a command of the worker and expects this exit code.
+    /// Runs a command with the worker's configuration, and expects this exit code.
     pub async fn run(&self, arguments: &str, code: i32) -> Output {
-        let mut command = worker::command(self.directory.path());
-        command.args(arguments.split(' ')).envs(self.environment());
+        let mut command = gateway::command(self.directory.path());
+        command
+            .args(arguments.split(' '))
+            .args(["--config", WORKER_FILE])
+            .envs(self.environment());
         let output = command.output().await.expect("the worker runs");
         assert_eq!(output.status.code(), Some(code), "{arguments}: {output:?}");
         output

@@ -9,7 +9,7 @@ use std::fs;
 
 use hookgate_tests::http_server::RecordedRequest;
 use hookgate_tests::poll::{until, until_zero};
-use hookgate_tests::{gateway, sign, worker};
+use hookgate_tests::{gateway, sign};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 
@@ -346,12 +346,13 @@ async fn configurations_with_every_key_are_accepted() {
         fs::write(path.join("key.pem"), tls.signing_key.serialize_pem()).unwrap();
         fs::create_dir(path.join("plugins")).unwrap();
         for file in configurations {
-            let mut check_command = if file.ends_with("worker.toml") {
-                worker::command(path)
-            } else {
-                gateway::command(path)
-            };
+            let mut check_command = gateway::command(path);
             check_command.args(["check", "--offline", "--config", &file]);
+            if file.ends_with("/worker.toml") {
+                let old = fs::read_to_string(path.join(&file)).unwrap();
+                fs::write(path.join(&file), super::worker_file::moved(&old)).unwrap();
+                check_command.args(["--role", "worker"]);
+            }
             check_command.env("ACME_KEY", "c2VjcmV0");
             run_expecting_success(
                 check_command

@@ -21,16 +21,26 @@ async fn output(line: &str) -> String {
 /// The commands of earlier releases that the changelog declares as removed.
 const REMOVED_COMMANDS: [&str; 2] = ["hookgate replay", "hookgate parked replay"];
 
-/// Returns whether a name of an earlier release is a removed command, or one of its flags.
+/// The beginnings of the names that only the program `hookgate-worker` had.
+const REMOVED_WITH_THE_WORKER: [&str; 3] = [
+    "hookgate-worker",
+    "metric hookgate_worker_history_",
+    "metric hookgate_worker_trace_",
+];
+
+/// Returns whether a name of an earlier release is a removed command, one of its flags, or a removed metric.
 pub fn is_removed(name: &str) -> bool {
     let (command, _) = name.split_once(" --").unwrap_or((name, ""));
     REMOVED_COMMANDS.contains(&command)
+        || REMOVED_WITH_THE_WORKER
+            .iter()
+            .any(|start| name.starts_with(start))
 }
 
 /// Returns every command, alone and with each of its long flags.
 async fn commands_and_flags() -> Vec<String> {
     let mut names = Vec::new();
-    let mut unvisited = vec!["hookgate".to_owned(), "hookgate-worker".to_owned()];
+    let mut unvisited = vec!["hookgate".to_owned()];
     while let Some(command) = unvisited.pop() {
         let help = output(&format!("{command} --help")).await;
         let mut heading = "";
@@ -61,7 +71,7 @@ async fn commands_and_flags() -> Vec<String> {
     names
 }
 
-/// Returns one line for each metric of both programs.
+/// Returns one line for each metric of the gateway and the worker.
 pub async fn metrics(gateway: &Gateway, worker: &Worker) -> BTreeSet<String> {
     let mut names = BTreeSet::new();
     for admin in [gateway.admin, worker.admin] {

@@ -65,7 +65,7 @@ async fn assert_upgrade_keeps_state(release: &str, store: Stores) -> Deployment 
     assert_superset(&json!(deployment.queued().await), &state["queued"]);
     assert_superset(&deployment.json("parked show").await, &state["parked"]);
     assert_superset(&deployment.json("parked audit").await, &state["audit"]);
-    deployment.run("check", 0).await;
+    deployment.run("check --role worker", 0).await;
 
     // The events of the `queued` key are delivered. The queued event of the `parked` key is parked after the earlier
     // ones.
@@ -85,12 +85,12 @@ async fn assert_upgrade_keeps_state(release: &str, store: Stores) -> Deployment 
 
     // A replay repeats the request that failed, with the same idempotency key.
     deployment.mailer.reject(&event("parked-1"), 422);
-    deployment.run("replay --all", 1).await;
+    deployment.run("parked retry --all --wait", 1).await;
     assert_superset(&deployment.latest_request(), &state["request"]);
 
     // The old worker already delivered `parked-1` to the ledger, so the ledger must not get it again.
     deployment.mailer.recover();
-    deployment.run("replay --all", 0).await;
+    deployment.run("parked retry --all --wait", 0).await;
     assert_called(&deployment.ledger, after_replay).await;
     assert_called(&deployment.mailer, &all_ids).await;
     worker.kill().await.expect("it is killed");
@@ -150,7 +150,7 @@ async fn every_released_command_flag_metric_and_provider_still_exists() {
         assert_eq!(deployment.send("new-1").await.status, 202);
         let metrics = || surface::metrics(&deployment.gateway, &worker);
         for name in released_surface.difference(&metrics().await) {
-            if name.starts_with("metric ") {
+            if name.starts_with("metric ") && !surface::is_removed(name) {
                 until(name, || async { metrics().await.contains(name) }).await;
             }
         }

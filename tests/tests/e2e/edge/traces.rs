@@ -294,25 +294,26 @@ async fn a_silent_collector_is_reported_and_does_not_prevent_shutdown() {
 }
 
 #[tokio::test]
-async fn the_separate_worker_program_continues_the_trace() {
+async fn a_worker_with_its_own_file_continues_the_trace() {
     let site = AppSite::new(&[QUEUE_LISTENER_CONFIG]).await;
     let collector = MockServer::with_status(200).await.unwrap();
     let gateway = serve(&site, collector.address, "").await;
     let config = format!(
-        "queue = {{ url = 'http://{}/000000000000/events.fifo', access_key = 'worker', secret = 'env:ACCESS' }}\n\
-         admin.listen = '127.0.0.1:0'\ndestinations.app = {{ url = '{}', allow_private = true }}\nroutes = [{{ to = ['app'] }}]",
-        gateway.queue.unwrap(),
+        "{}destinations.app = {{ url = '{}', allow_private = true }}\nroutes = [{{ to = ['app'] }}]",
+        hookgate_tests::worker::listener_config(gateway.queue.unwrap(), "env:ACCESS"),
         site.url()
     );
-    write(&site, "worker.toml", &config);
+    write(&site, "separate.toml", &config);
     let endpoint = format!("http://{}", collector.address);
     let mut variables = crate::payloads::site::ENVIRONMENT.to_vec();
     variables.push(("OTEL_EXPORTER_OTLP_ENDPOINT", &endpoint));
-    let worker = Worker::start(site.path(), &variables).await.unwrap();
+    let worker = Worker::start_with(site.path(), &["--config", "separate.toml"], &variables)
+        .await
+        .unwrap();
     let trace = send(&gateway).await;
     assert_contains(&forwarded_traceparent(&site).await, &trace);
     worker.stop().await;
     let spans = stop_and_collect_spans(gateway, &collector).await;
     assert_trace(&spans, &trace, "accept attempt authenticate delivery read");
-    assert_eq!(spans[1]["service.name"], "hookgate-worker");
+    assert_eq!(spans[1]["service.name"], "hookgate");
 }

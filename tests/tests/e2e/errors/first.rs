@@ -10,24 +10,16 @@ use hookgate_tests::assert::assert_contains;
 use hookgate_tests::files;
 use hookgate_tests::gateway::{self, Gateway};
 use hookgate_tests::poll::until;
-use hookgate_tests::worker;
 use insta::assert_snapshot;
 use tokio::process::Command;
 
 use super::{SECRET, output_of, start_gateway, transcript};
 use crate::setup::{self, port};
 
-async fn worker_transcript(directory: &Path, arguments: &[&str]) -> String {
-    let mut command = worker::command(directory);
-    command.args(arguments);
-    let line = format!("$ hookgate-worker {}\n", arguments.join(" "));
-    line + &output_of(command, directory).await
-}
-
-/// Runs a program as a user who is subject to file permissions, and returns its output.
-async fn run_unprivileged(at: &Path, program: &str, arguments: &[&str]) -> String {
+/// Runs `hookgate` as a user who is subject to file permissions, and returns its output.
+async fn run_unprivileged(at: &Path, arguments: &[&str]) -> String {
     // Run the binary through a file descriptor, because another user may not have access to the build directory.
-    let binary = fs::File::open(gateway::built_path(program)).expect("it is built");
+    let binary = fs::File::open(gateway::built_path("hookgate")).expect("it is built");
     let mut command = std::process::Command::new("/proc/self/fd/0");
     command.args(arguments).current_dir(at).stdin(binary);
     if rustix::process::geteuid().is_root() {
@@ -45,15 +37,12 @@ async fn init_writes_valid_files_and_never_overwrites_them() {
     let directory = setup::directory();
     let work_dir = directory.path();
     let mut text = transcript(work_dir, &["serve"]).await + &transcript(work_dir, &["init"]).await;
-    text += &worker_transcript(work_dir, &["init"]).await;
     let files = files::names(work_dir);
     let files_before: Vec<_> = files.iter().map(|name| read(work_dir, name)).collect();
     text += &transcript(work_dir, &["init"]).await;
-    text += &worker_transcript(work_dir, &["init"]).await;
     text += &transcript(work_dir, &["init", "--config", "second.toml"]).await;
     text += &transcript(work_dir, &["init", "--config", "env:CONFIG"]).await;
     text += &transcript(work_dir, &["check", "--offline"]).await;
-    text += &worker_transcript(work_dir, &["check", "--offline"]).await;
     let files_after: Vec<_> = files.iter().map(|name| read(work_dir, name)).collect();
     assert_eq!(files_before, files_after);
     assert_snapshot!(text);
@@ -64,9 +53,16 @@ async fn secrets_are_unique_readable_only_by_their_owner_and_never_printed() {
     let mut secrets = std::collections::BTreeSet::new();
     for directory in [setup::directory(), setup::directory()] {
         let work_dir = directory.path();
+        let with_application = [
+            "init",
+            "--config",
+            "second.toml",
+            "--to",
+            "http://localhost:1/",
+        ];
         let text =
-            transcript(work_dir, &["init"]).await + &worker_transcript(work_dir, &["init"]).await;
-        let text = text + &read(work_dir, "hookgate.toml") + &read(work_dir, "worker.toml");
+            transcript(work_dir, &["init"]).await + &transcript(work_dir, &with_application).await;
+        let text = text + &read(work_dir, "hookgate.toml") + &read(work_dir, "second.toml");
         for name in [
             "github.key",
             "worker.key",
@@ -91,10 +87,7 @@ async fn an_unwritable_directory_is_reported_in_one_line() {
     let directory = setup::directory();
     let work_dir = directory.path();
     fs::set_permissions(work_dir, fs::Permissions::from_mode(0o555)).unwrap();
-    let mut text = String::new();
-    for program in ["hookgate", "hookgate-worker"] {
-        text += &run_unprivileged(work_dir, program, &["init"]).await;
-    }
+    let text = run_unprivileged(work_dir, &["init"]).await;
     assert_eq!(files::names(work_dir), [""; 0]);
     assert_snapshot!(text);
 }
@@ -103,15 +96,15 @@ async fn an_unwritable_directory_is_reported_in_one_line() {
 async fn commands_before_the_workers_first_start_leave_no_conflicting_file() {
     let directory = setup::directory();
     let work_dir = directory.path();
-    worker_transcript(work_dir, &["init"]).await;
+    transcript(work_dir, &["init", "--to", "http://localhost:1/"]).await;
     let files_before = files::names(work_dir);
     for (line, words) in [
         ("parked list", "0 keys"),
         ("parked audit", "0 records"),
         ("parked drop --all", "0 keys"),
-        ("replay --all", "no worker is running here"),
+        ("parked retry --all --wait", "no worker is running here"),
     ] {
-        let text = worker_transcript(work_dir, &line.split(' ').collect::<Vec<_>>()).await;
+        let text = transcript(work_dir, &line.split(' ').collect::<Vec<_>>()).await;
         assert_contains(&text, words);
         assert_eq!(files::names(work_dir), files_before, "{line}");
     }
@@ -130,7 +123,7 @@ async fn an_unwritable_parking_store_is_not_reported_as_a_disk_problem() {
     ] {
         fs::set_permissions(work_dir.join(path), fs::Permissions::from_mode(mode)).unwrap();
     }
-    let text = run_unprivileged(work_dir, "hookgate-worker", &["parked", "drop", "--all"]).await;
+    let text = run_unprivileged(work_dir, &["parked", "drop", "--all"]).await;
     let expected_error = "cannot use parking/parking.redb: Permission denied (os error 13)\n\
         hint: check `parking.path`, and that this user may write there";
     assert_contains(&text, expected_error);
@@ -143,36 +136,6 @@ async fn an_init_that_fails_half_way_leaves_no_secret_behind() {
     let text = transcript(directory.path(), &["init", "--config", &too_long]).await;
     assert!(text.contains("exit code 1\n") && text.contains("error: cannot write aaa"));
     assert_eq!(files::names(directory.path()), [""; 0]);
-}
-
-#[tokio::test]
-async fn the_workers_file_names_the_queue_of_the_gateway_beside_it() {
-    for (gateway, lines) in [
-        (
-            "[queue.listen]\naddress = '0.0.0.0:7'\naccess_keys.shop = 'env:KEY'",
-            "url = \"http://127.0.0.1:7/000000000000/events.fifo\"\n\
-             dead_letters = \"http://127.0.0.1:7/000000000000/events-dead.fifo\"\n\
-             access_key = \"shop\"\nsecret = \"env:KEY\"\n",
-        ),
-        (
-            "queue = { kind = 'sqs', sqs.url = 'https://sqs.example/1/q.fifo' }\naws.region = 'eu-west-1'",
-            "url = \"https://sqs.example/1/q.fifo\"\nregion = \"eu-west-1\"\n",
-        ),
-        (
-            "",
-            "url = \"http://127.0.0.1:9324/000000000000/events.fifo\"\n",
-        ),
-    ] {
-        let directory = setup::directory();
-        fs::write(directory.path().join("hookgate.toml"), gateway).unwrap();
-        let text = worker_transcript(directory.path(), &["init"]).await;
-        assert_eq!(
-            text.contains("set your queue in [queue]"),
-            gateway.is_empty()
-        );
-        let worker_config = read(directory.path(), "worker.toml");
-        assert_contains(&worker_config, lines);
-    }
 }
 
 #[tokio::test]

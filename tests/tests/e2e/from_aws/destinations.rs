@@ -63,7 +63,7 @@ async fn a_rotated_secret_reaches_its_destination_even_if_another_is_unusable() 
 }
 
 #[tokio::test]
-async fn hookgate_worker_applies_a_rotated_secret_while_its_file_has_an_error() {
+async fn a_separate_worker_applies_a_rotated_secret_while_its_file_has_an_error() {
     let aws = Account::new().await;
     let server = MockServer::with_status(200).await.unwrap();
     aws.upload(
@@ -75,22 +75,21 @@ async fn hookgate_worker_applies_a_rotated_secret_while_its_file_has_an_error() 
     let gateway = aws.serve().await;
     let directory = aws.directory.path();
     let text = format!(
-        "[queue]\nurl = 'http://{}/000000000000/events.fifo'\naccess_key = 'worker'\nsecret = 'env:SECRET'\n\
-         [admin]\nlisten = '127.0.0.1:0'\n[aws]\nsecret_refresh = '100ms'\n{}",
-        gateway.queue.unwrap(),
+        "{}[aws]\nsecret_refresh = '100ms'\n{}",
+        worker::listener_config(gateway.queue.unwrap(), "env:SECRET"),
         destination(&server, "", "/a")
     );
-    fs::write(directory.join("worker.toml"), &text).unwrap();
-    let mut command = worker::command(directory);
-    aws.use_emulator(command.arg("run"));
+    fs::write(directory.join("separate.toml"), &text).unwrap();
+    let mut command = hookgate_tests::gateway::command(directory);
+    aws.use_emulator(command.args(["serve", "--role", "worker", "--config", "separate.toml"]));
     let worker = Worker::spawn(command, directory).await.unwrap();
     until_sends(&gateway, 0, &server, "hush-a1").await;
 
-    fs::write(directory.join("worker.toml"), text + "no TOML").unwrap();
+    fs::write(directory.join("separate.toml"), text + "no TOML").unwrap();
     worker.signal(Signal::HUP).unwrap();
     let log = || fs::read_to_string(directory.join("worker.log")).unwrap();
     until("the change is rejected", async || {
-        log().contains("was rejected")
+        log().contains("invalid TOML")
     })
     .await;
     aws.put_parameter("/a", "hush-a2").await;

@@ -2,8 +2,7 @@
 
 use hookgate_tests::assert::assert_contains;
 use hookgate_tests::cli;
-use hookgate_tests::gateway::Gateway;
-use hookgate_tests::worker;
+use hookgate_tests::gateway::{self, Gateway};
 
 use super::account::Account;
 use super::{OLD_SECRET, config, status};
@@ -40,15 +39,14 @@ async fn a_source_accepts_a_variable_with_and_without_its_trailing_newline() {
 #[tokio::test]
 async fn the_worker_ignores_the_newline_of_a_variable_except_in_an_access_key() {
     let aws = Account::new().await;
-    let text = "[queue]\nurl = 'http://127.0.0.1:1/000000000000/events.fifo'\n\
-        access_key = 'worker'\nsecret = 'env:ACCESS'\n[admin]\ntoken = 'env:TOKEN'\n\
+    let text = "[queue.listen]\naddress = '127.0.0.1:1'\naccess_keys.worker = 'env:ACCESS'\n[admin]\ntoken = 'env:TOKEN'\n\
         [destinations.app]\nurl = 'http://localhost:1/'\nsecrets = ['env:SIGNING']\nallow_private = true\n\
         [[routes]]\nto = ['app']\n";
-    std::fs::write(aws.directory.path().join("worker.toml"), text).unwrap();
-    let mut command = worker::command(aws.directory.path());
+    std::fs::write(aws.directory.path().join("hookgate.toml"), text).unwrap();
+    let mut command = gateway::command(aws.directory.path());
     aws.use_emulator(&mut command);
     command
-        .args(["check", "--offline"])
+        .args(["check", "--offline", "--role", "worker"])
         .env("ACCESS", format!("{OLD_SECRET}\n"))
         .env("TOKEN", format!("{OLD_SECRET}\n"))
         .env("SIGNING", "whsec_MDEyMzQ1Njc4OWFiY2RlZg==\n");

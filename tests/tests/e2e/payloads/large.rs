@@ -84,7 +84,17 @@ async fn a_separate_worker_delivers_large_and_small_events_once_and_in_order() {
         accept(&gateway, request).await;
     }
     assert_eq!(status(&gateway, &requests[0]).await, Some(200));
-    let _worker = Worker::start_with(site.path(), &["--to", &site.url()], &ENVIRONMENT)
+    let destination = format!(
+        "routes = [{{ to = ['app'] }}]\ndestinations.app = {{ url = '{}', allow_private = true }}\n",
+        site.url()
+    );
+    let listener = hookgate_tests::worker::listener_config(gateway.queue.unwrap(), "env:ACCESS");
+    fs::write(
+        site.path().join("separate.toml"),
+        listener + &destination + DIRECTORY_CONFIG,
+    )
+    .unwrap();
+    let _worker = Worker::start_with(site.path(), &["--config", "separate.toml"], &ENVIRONMENT)
         .await
         .unwrap();
     site.until_received(&requests[2], 1).await;

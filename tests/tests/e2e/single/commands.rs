@@ -239,13 +239,10 @@ async fn a_second_worker_on_the_same_parking_store_is_rejected_with_the_reason()
     let _gateway = site.serve().await;
     let reason = "parking.redb is open in another process\nhint: stop the other worker";
 
-    site.write(
-        "worker.toml",
-        "queue.url = 'http://127.0.0.1:1/0/events.fifo'\nparking.path = 'parking'\nroutes = [{ to = [] }]\n",
-    );
-    let output = worker::run(site.path(), &["run"]).await.unwrap();
-    assert_eq!(output.status.code(), Some(1));
-    assert_contains(&String::from_utf8_lossy(&output.stderr), reason);
+    let listener = worker::listener_config(([127, 0, 0, 1], 1).into(), "env:SECRET");
+    site.write("separate.toml", listener + "routes = [{ to = [] }]\n");
+    site.expect("serve --role worker --config separate.toml", 1, reason)
+        .await;
 
     site.write(
         "second.toml",

@@ -356,14 +356,16 @@ async fn a_separate_worker_records_the_events_that_the_gateway_did_not() {
     site.until_found("--state queued", &["a2"]).await;
 
     site.write(
-        "worker.toml",
+        "separate.toml",
         format!(
-            "queue = {{ url = 'http://127.0.0.1:{port}/000000000000/events.fifo', access_key = 'worker', secret = 'env:SECRET' }}\n\
+            "queue.listen = {{ address = '127.0.0.1:{port}', access_keys.worker = 'env:SECRET' }}\n\
              admin.listen = '127.0.0.1:0'\ndestinations.app = {{ url = '{}', allow_private = true }}\nroutes = [{{ to = ['app'] }}]\n{SQLITE_HISTORY_CONFIG}",
             application.url
         ),
     );
-    let _worker = Worker::start(site.path(), &ENVIRONMENT).await.unwrap();
+    let _worker = Worker::start_with(site.path(), &["--config", "separate.toml"], &ENVIRONMENT)
+        .await
+        .unwrap();
     site.until_found("--state delivered", &["a1", "a2"]).await;
     site.expect("history show a1", 0, r#""id": "a1""#).await;
 }

@@ -369,15 +369,17 @@ async fn a_separate_worker_runs_the_jobs_for_its_destinations() {
     );
     let gateway = site.serve().await;
     site.write(
-        "worker.toml",
+        "separate.toml",
         format!(
-            "queue = {{ url = 'http://127.0.0.1:{port}/000000000000/events.fifo', access_key = 'worker', secret = 'env:SECRET' }}\n\
+            "queue.listen = {{ address = '127.0.0.1:{port}', access_keys.worker = 'env:SECRET' }}\n\
              admin.listen = '127.0.0.1:0'\ndestinations.app = {{ url = '{}', allow_private = true }}\n\
              routes = [{{ tenant = 'acme', to = ['app'] }}, {{ tenant = 'beta', to = [] }}]\n{SQLITE_HISTORY_CONFIG}",
             application.url
         ),
     );
-    let _worker = Worker::start(site.path(), &ENVIRONMENT).await.unwrap();
+    let _worker = Worker::start_with(site.path(), &["--config", "separate.toml"], &ENVIRONMENT)
+        .await
+        .unwrap();
     send(&gateway, "beta", "b1").await;
     site.deliver(&gateway, &["a1"]).await;
     site.until_found("--state dropped", &["b1"]).await;

@@ -1,4 +1,4 @@
-//! Tests the settings that the worker shares with the gateway: `admin.token`, `admin.hosts` and the log variables.
+//! Tests the admin listeners of a separate worker and of a relay, and the log variables.
 
 use hookgate_tests::assert::assert_contains;
 use hookgate_tests::poll::until;
@@ -14,7 +14,8 @@ async fn status(worker: &Worker, request: &str, headers: &str) -> u16 {
     let mut stream = TcpStream::connect(worker.admin)
         .await
         .expect("a connection");
-    let head = format!("{request} HTTP/1.1\r\n{headers}Content-Length: 0\r\n\r\n");
+    let head =
+        format!("{request} HTTP/1.1\r\n{headers}Connection: close\r\nContent-Length: 0\r\n\r\n");
     stream.write_all(head.as_bytes()).await.expect("a request");
     let mut response = String::new();
     stream
@@ -71,7 +72,12 @@ async fn with_a_token_only_health_checks_work_without_it_and_commands_send_it() 
     );
     run_cli(site.path(), "parked list", 0).await;
     std::fs::remove_file(site.path().join("admin.token")).expect("the file");
-    run_cli(site.path(), "health", 0).await;
+    run_cli(
+        site.path(),
+        &format!("health --live --admin {}", worker.admin),
+        0,
+    )
+    .await;
     assert_contains(
         &run_cli(site.path(), "destinations list", 78).await,
         "admin.token",
@@ -101,7 +107,7 @@ async fn without_a_configured_token_only_local_commands_reach_the_worker() {
 #[tokio::test]
 async fn a_short_token_is_a_configuration_error() {
     let site = site_with_token("too-short").await;
-    for command in ["check --offline", "run"] {
+    for command in ["check --role worker --offline", "serve --role worker"] {
         let output = run_cli(site.path(), command, 78).await;
         assert_contains(&output, "admin.token");
         assert_contains(&output, "at least 16");
@@ -110,37 +116,38 @@ async fn a_short_token_is_a_configuration_error() {
 }
 
 #[tokio::test]
-async fn host_names_are_checked_only_if_some_are_configured_and_never_for_monitoring() {
+async fn host_names_are_checked_except_for_monitoring() {
     let site = WorkerSite::new("").await;
-    let worker = site.worker("").await;
-    let token = hookgate_tests::admin::token(worker.admin).unwrap();
-    let token = format!(
-        "Authorization: {}\r\n",
-        token.authorization().to_str().unwrap()
-    );
-    let foreign_host = &format!("Host: rebound.example\r\n{token}");
-    assert_eq!(
-        status(&worker, "GET /destinations", foreign_host).await,
-        200
-    );
-    assert_eq!(
-        status(&worker, "GET /metrics", "Origin: https://a.example\r\n").await,
-        403
-    );
-    worker.kill().await.expect("it stops");
-
     site.edit("[admin]\n", "[admin]\nhosts = ['worker.internal']\n");
     let worker = site.worker("").await;
+    let token = hookgate_tests::admin::token(worker.admin).unwrap();
+    let token = token.authorization().to_str().unwrap().to_owned();
+    assert_hosts_are_checked(&worker, &format!("Authorization: {token}\r\n")).await;
+}
+
+/// `token` is the header line with the token of a listener whose name is `worker.internal`.
+async fn assert_hosts_are_checked(worker: &Worker, token: &str) {
+    let foreign_host = &format!("Host: rebound.example\r\n{token}");
+    for (request, expected) in [
+        ("GET /destinations", 403),
+        ("POST /parked", 403),
+        ("GET /metrics", 200),
+    ] {
+        assert_eq!(
+            status(worker, request, foreign_host).await,
+            expected,
+            "{request}"
+        );
+    }
+    let foreign_origin = &format!("Origin: https://a.example\r\n{token}");
     assert_eq!(
-        status(&worker, "GET /destinations", foreign_host).await,
+        status(worker, "GET /destinations", foreign_origin).await,
         403
     );
-    assert_eq!(status(&worker, "POST /parked", foreign_host).await, 403);
-    assert_eq!(status(&worker, "GET /metrics", foreign_host).await, 200);
     for host in ["Worker.Internal:8090", "localhost", "[::1]:8090"] {
         let headers = format!("Host: {host}\r\n{token}");
         assert_eq!(
-            status(&worker, "GET /destinations", &headers).await,
+            status(worker, "GET /destinations", &headers).await,
             200,
             "{host}"
         );
@@ -148,38 +155,40 @@ async fn host_names_are_checked_only_if_some_are_configured_and_never_for_monito
 }
 
 #[tokio::test]
-async fn both_programs_read_both_log_variables_and_prefer_their_released_one() {
+async fn both_log_variables_are_read_and_rust_log_is_preferred() {
     let directory = setup::directory();
-    let gateway = hookgate_tests::gateway::command as fn(&Path) -> _;
-    for (program, preferred, other) in [
-        (gateway, "RUST_LOG", "HOOKGATE_LOG"),
-        (worker::command, "HOOKGATE_LOG", "RUST_LOG"),
-    ] {
-        // The warning about an invalid filter names the variable that was read.
-        for (set, expected) in [(&[preferred, other][..], preferred), (&[other], other)] {
-            let mut command = program(directory.path());
-            command.args(["completions", "bash"]).env_clear();
-            command.envs(set.iter().map(|name| (name, "inof")));
-            let output = command.output().await.expect("it runs");
-            let log = String::from_utf8_lossy(&output.stderr);
-            assert_contains(&log, &format!("{expected} is not understood"));
-        }
+    // The warning about an invalid filter names the variable that was read.
+    for set in [&["RUST_LOG", "HOOKGATE_LOG"][..], &["HOOKGATE_LOG"]] {
+        let mut command = gateway::command(directory.path());
+        command.args(["completions", "bash"]).env_clear();
+        command.envs(set.iter().map(|name| (name, "inof")));
+        let log = cli::expect(&mut command, 0).await.text();
+        assert_contains(&log, &format!("{} is not understood", set[0]));
     }
 }
 
 #[tokio::test]
-async fn a_relays_admin_listener_requires_the_token() {
+async fn a_relays_admin_listener_checks_the_token_and_the_host() {
     let directory = setup::directory();
     let config = "[outbox]\ndatabase = 'main'\n[databases.main]\nurl = 'postgres://relay@127.0.0.1:1/shop'\n\
         [destinations.app]\nurl = 'http://127.0.0.1:1/'\nallow_private = true\n\
         [admin]\nlisten = '127.0.0.1:0'\ntoken = 'env:TOKEN'\n";
-    std::fs::write(directory.path().join("relay.toml"), config).expect("a file");
-    let mut command = worker::command(directory.path());
-    command.arg("relay").env("TOKEN", TOKEN);
-    let relay = Worker::spawn(command, directory.path())
-        .await
-        .expect("it starts");
+    let start = async |hosts: &str| {
+        std::fs::write(
+            directory.path().join("relay.toml"),
+            config.to_owned() + hosts,
+        )
+        .expect("a file");
+        let mut command = gateway::command(directory.path());
+        command.arg("relay").env("TOKEN", TOKEN);
+        Worker::spawn(command, directory.path())
+            .await
+            .expect("it starts")
+    };
+    let relay = start("").await;
     assert_eq!(status(&relay, "GET /destinations", "").await, 401);
     let header = format!("Authorization: Bearer {TOKEN}\r\n");
-    assert_eq!(status(&relay, "GET /destinations", &header).await, 200);
+    let any_host = format!("Host: any.example\r\n{header}");
+    assert_eq!(status(&relay, "GET /destinations", &any_host).await, 200);
+    assert_hosts_are_checked(&start("hosts = ['worker.internal']").await, &header).await;
 }

@@ -207,7 +207,7 @@ async fn the_backlog_of_a_shared_store_begins_with_migrate_and_is_emptied_for_a_
     assert!(
         fan_out
             .site
-            .run("check", 0)
+            .run("check --role worker", 0)
             .await
             .contains("the backlog is off")
     );
@@ -226,7 +226,7 @@ async fn the_backlog_of_a_shared_store_begins_with_migrate_and_is_emptied_for_a_
     assert!(
         !fan_out
             .site
-            .run("check", 0)
+            .run("check --role worker", 0)
             .await
             .contains("the backlog is off")
     );
@@ -261,7 +261,7 @@ async fn workers_with_different_routes_lose_no_event() {
     fan_out.site.edit("['next',", "['effects',");
     fan_out
         .site
-        .edit("[admin]", "[reload]\nwatch = '0s'\n[admin]");
+        .edit("[admin]", "[plugins]\nwatch = '0s'\n[admin]");
     let old_worker = fan_out.site.worker("").await;
     fan_out.send_round().await;
     fan_out.site.until_dequeued().await;
@@ -327,7 +327,8 @@ async fn a_key_is_parked_replayed_and_dropped_for_one_destination_alone() {
         );
     }
     site.destination.recover();
-    site.run("replay --destination effects", 0).await;
+    site.run("parked retry --wait --destination effects", 0)
+        .await;
     assert_eq!(site.effects_of("a"), numbered_ids("a", 3));
     site.run("parked drop --destination healthy", 0).await;
     site.expect("parked audit", 0, "(only at healthy)").await;

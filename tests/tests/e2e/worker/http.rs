@@ -37,10 +37,9 @@ impl DestinationTest {
         destination: &str,
         environment: &[(&str, &str)],
     ) -> String {
-        let queue = "parking.path = 'parking'\n[queue]\nurl = 'http://127.0.0.1:1/0/events.fifo'";
         self.site.write(
-            "worker.toml",
-            format!("{queue}\n[[routes]]\nto = ['app']\n[destinations.app]\n{destination}\n"),
+            "hookgate.toml",
+            format!("[[routes]]\nto = ['app']\n[destinations.app]\n{destination}\n"),
         );
         let mut command = self.site.command(arguments);
         command.envs(environment.iter().copied());
@@ -189,8 +188,12 @@ async fn the_age_of_a_failing_event_survives_a_crash_in_each_store() {
 async fn without_a_backlog_a_receive_limit_that_is_too_low_for_max_age_is_reported() {
     let queue = "[queue.embedded]\nmax_receives = 15\n";
     let site = WorkerSite::with_parking(Parking::TableWithoutBacklog, queue).await;
-    let check_output = site.run("check", 0).await;
+    let check_output = site.run("check --role worker", 0).await;
     assert_contains(&check_output, "before `retry.max_age` (3days)");
+    // Only on SQS can the dead letters stay in their queue.
+    let site =
+        WorkerSite::for_queue(QueueSite::on_sqs("").await, Parking::TableWithoutBacklog).await;
+    create_table(&site.dynamodb, &site.account).await;
     site.edit("dead_letters", "# dead_letters");
     let _worker = site.worker("").await;
     site.until_logged("the queue's receive limit is too low")
@@ -205,8 +208,12 @@ async fn without_a_backlog_a_paused_event_is_parked_before_the_queue_deletes_it(
     site.reject("z0", 410);
     site.reject("a0", 410);
     let _worker = site.worker("").await;
-    site.expect("check", 0, "the queue deletes messages after 1m")
-        .await;
+    site.expect(
+        "check --role worker",
+        0,
+        "the queue deletes messages after 1m",
+    )
+    .await;
     site.consumed.accept(&["z0"]).await;
     site.until_logged("its key is parked").await;
     site.consumed.accept(&["a0"]).await;
@@ -217,6 +224,6 @@ async fn without_a_backlog_a_paused_event_is_parked_before_the_queue_deletes_it(
     until_within(2 * DEADLINE, "the event is parked", is_parked).await;
     site.destination.recover();
     site.run("destinations resume effects", 0).await;
-    site.run("replay --all", 0).await;
+    site.run("parked retry --wait --all", 0).await;
     assert_eq!(site.effects_of("a"), ["a0"]);
 }

@@ -94,7 +94,7 @@ async fn a_stalled_worker_does_not_continue_work_that_another_has_finished() {
     site.destination.until_calls(1).await;
     stalled_worker.signal(Signal::STOP).unwrap();
     site.edit(&stalled_worker.admin.to_string(), "127.0.0.1:0");
-    site.edit("[retry]", "[parking]\npath = 'second'\n[retry]");
+    site.edit("path = 'parking'", "path = 'second'");
     let _second = site.worker("").await;
     site.until_dequeued().await;
     stalled_worker.signal(Signal::CONT).unwrap();

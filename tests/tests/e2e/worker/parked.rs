@@ -55,7 +55,7 @@ async fn list_and_show_report_the_same_whether_the_worker_runs_or_not() {
             "3 keys; dry run: 6 events would be removed",
         ),
         (
-            "replay --since 1h --dry-run",
+            "parked retry --total-rate 0 --since 1h --dry-run",
             0,
             "6 events would be retried",
         ),
@@ -66,7 +66,7 @@ async fn list_and_show_report_the_same_whether_the_worker_runs_or_not() {
     expect(&site, &steps).await;
     let long_reason_command = format!("parked drop --all --reason {}", "x".repeat(1001));
     let steps = [
-        ("replay --all", 1, "no worker is running here"),
+        ("parked retry --wait --all", 1, "no worker is running here"),
         (&long_reason_command, 2, "must not exceed 1000 bytes"),
         (
             "parked skip --key acme.orders.a --who ann --reason spam",
@@ -94,10 +94,14 @@ async fn replay_waits_for_its_keys_and_names_those_that_fail_again() {
     site.destination.recover();
     site.reject("b1", 404);
     let steps = [
-        ("replay", 1, "no key is selected"),
-        ("replay --key acme.orders.c", 0, "1 of 1 key unparked"),
+        ("parked retry --wait", 1, "no key is selected"),
         (
-            "replay --source acme/orders --rate 20",
+            "parked retry --wait --key acme.orders.c",
+            0,
+            "1 of 1 key unparked",
+        ),
+        (
+            "parked retry --wait --source acme/orders --total-rate 20",
             1,
             "b1  effects  404 Not Found\n1 of 2 keys unparked",
         ),
@@ -132,7 +136,7 @@ async fn replay_follows_more_than_one_page_of_keys() {
     let steps = [
         ("parked list", 0, "\n100 keys; the next page"),
         ("parked list --limit 150", 0, "\n150 keys; the next page"),
-        ("replay --all", 1, "229 of 230 keys unparked"),
+        ("parked retry --wait --all", 1, "229 of 230 keys unparked"),
     ];
     expect(&site, &steps).await;
     assert_eq!(site.destination.calls(), 229);
@@ -200,7 +204,9 @@ async fn a_damaged_page_is_reported_as_an_error() {
         let mut damaged_bytes = file_bytes.clone();
         damaged_bytes[start] = 0x77;
         std::fs::write(&path, damaged_bytes).unwrap();
-        let output = worker::run(site.path(), &["parked", "show", "--key", "acme.orders.a"])
+        let output = site
+            .command("parked show --key acme.orders.a")
+            .output()
             .await
             .unwrap();
         if !output.status.success() {

@@ -22,7 +22,7 @@ async fn an_event_that_kills_its_worker_each_time_moves_to_the_backlog_and_is_pa
     assert_eq!(site.effects_of(""), ["b0"]);
     let listing = run_cli(site.path(), "parked list", 0).await;
     assert_contains(&listing, "5 attempts in a row were interrupted");
-    site.json("replay --all").await;
+    site.json("parked retry --wait --all").await;
     assert_eq!(site.effects_of("a"), ["a0", "a1"]);
 }
 
@@ -47,9 +47,9 @@ async fn a_full_file_acknowledges_nothing_reports_why_and_continues_once_there_i
     site.reject("a0", 422);
     let mut command = tokio::process::Command::new("sh");
     command
-        .args(["-c", "trap '' XFSZ; exec \"$0\" run"])
+        .args(["-c", "trap '' XFSZ; exec \"$0\" serve --role worker"])
         .current_dir(site.path());
-    command.arg(hookgate_tests::gateway::built_path("hookgate-worker"));
+    command.arg(gateway::built_path("hookgate"));
     let worker = Worker::spawn(command, site.path()).await.unwrap();
     let small_limit = Rlimit {
         current: Some(3 << 20),
@@ -82,7 +82,7 @@ async fn a_full_file_acknowledges_nothing_reports_why_and_continues_once_there_i
     // Every attempt to park fails again, and the parking file cannot be read until it is reopened, so poll.
     until("each event is either parked or queued", || async {
         let queued = site.consumed.gateway.queued_events().await.len();
-        let listing = worker::run(site.path(), &["parked", "list", "--json"]).await;
+        let listing = site.command("parked list --json").output().await;
         let listing = listing.unwrap();
         if !listing.status.success() {
             let output = String::from_utf8_lossy(&listing.stderr);

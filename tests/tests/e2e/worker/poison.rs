@@ -124,7 +124,7 @@ async fn run_seed(parking: Parking, seed: u64) {
     let _worker = site.worker("").await;
     let replay_and_deliver = async {
         tokio::join!(
-            site.json("replay --all"),
+            site.json("parked retry --wait --all"),
             deliver(&site, sent_count..EVENTS_PER_KEY)
         )
     };
@@ -227,7 +227,7 @@ async fn a_destination_that_is_done_is_not_called_again_after_a_kill_or_by_a_rep
         site.until_drained().await;
         let calls_before = site.destination.calls();
         site.destination.recover();
-        site.json("replay --all").await;
+        site.json("parked retry --wait --all").await;
         assert_eq!(
             (first_destination.calls(), site.destination.calls()),
             (1, calls_before + 1)

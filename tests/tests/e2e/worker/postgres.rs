@@ -12,6 +12,7 @@ use hookgate_tests::assert::assert_contains;
 use hookgate_tests::files;
 use hookgate_tests::gateway::built_path;
 use hookgate_tests::poll::until;
+use hookgate_tests::worker::listener_config;
 
 use super::*;
 use crate::consume::ENVIRONMENT;
@@ -57,7 +58,7 @@ impl Shop {
     async fn unmigrated(server: &Postgres, queue_site: QueueSite) -> Self {
         let site = WorkerSite::for_queue(queue_site, Parking::File).await;
         let sql = server.database().await.expect("a database");
-        let file = site.path().join("worker.toml");
+        let file = site.path().join("hookgate.toml");
         let old_config = std::fs::read_to_string(&file).expect("a file");
         let (head, _) = old_config
             .split_once("[destinations")
@@ -122,34 +123,33 @@ async fn pay(queue_site: &QueueSite, id: &str, customer: &str, amount: usize) {
 }
 
 #[tokio::test]
-async fn one_command_delivers_the_gateways_queue_to_an_empty_database() {
+async fn a_worker_fills_the_inbox_or_calls_a_function_with_the_password_in_the_environment() {
     let queue_site = QueueSite::start("").await;
-    let directory = queue_site.directory.path();
-    let server = Postgres::shared();
-    let listen_config = format!("[queue.listen]\naddress = \"{}\"", queue_site.queue());
-    files::edit(
-        &directory.join("hookgate.toml"),
-        "[queue.listen]\naddress = \"127.0.0.1:0\"",
-        &listen_config,
-    );
-    let sql = server.database().await.unwrap();
+    let site = Site::for_worker(setup::directory(), &[]);
+    let directory = site.path();
+    let sql = Postgres::shared().database().await.unwrap();
     sql.query("CREATE ROLE guarded LOGIN SUPERUSER PASSWORD 'hunter2'")
         .await;
     let url = sql.url.replace("postgres@", "guarded@");
     let environment = [&ENVIRONMENT[..], &[("PGPASSWORD", "hunter2")]].concat();
     let queue = queue_site.consumer();
-    for (id, extra_args) in [("a0", &[][..]), ("a1", &["--function", "credit"])] {
-        let arguments = [&["--to", &url], extra_args].concat();
-        let worker = Worker::start_with(directory, &arguments, &environment)
-            .await
-            .unwrap();
+    site.run(&format!("migrate --to {}", sql.url), 0).await;
+    for (id, function) in [("a0", ""), ("a1", "function = 'credit'")] {
+        let config = format!(
+            "routes = [{{ to = ['app'] }}]\ndatabases.main.url = '{url}'\n[destinations.app]\ndatabase = 'main'\n{function}"
+        );
+        site.write(
+            "hookgate.toml",
+            listener_config(queue_site.queue(), "env:ACCESS") + &config,
+        );
+        let worker = Worker::start(directory, &environment).await.unwrap();
         pay(&queue_site, id, "a", 100).await;
         until("the queue is empty", || async {
             queue.depth().await == (0, 0)
         })
         .await;
         worker.terminate().await.unwrap();
-        if extra_args.is_empty() {
+        if function.is_empty() {
             sql.query(guide_sql_block("CREATE TABLE wallets")).await;
         }
     }
@@ -179,7 +179,7 @@ async fn health_needs_no_database_even_if_it_is_the_parking_store() {
     shop.edit("# database", "database");
     let _worker = shop.worker("").await;
     shop.edit(&shop.sql.url, "env:NOT_SET");
-    assert_eq!(run_cli(shop.path(), "health", 0).await, "ok\n");
+    assert_eq!(run_cli(shop.path(), "health --live", 0).await, "live\n");
 }
 
 #[tokio::test]
@@ -222,7 +222,7 @@ async fn old_rows_are_pruned_unless_their_events_could_be_redelivered() {
         "processed_ttl = '5days'\n[horizon]\nqueue_retention = '1day'\n\
         dead_letter_retention = '1day'\nparking_age = '1day'\nretry_window = '1day'\n[destinations",
     );
-    let reported = run_cli(shop.path(), "check", 78).await;
+    let reported = run_cli(shop.path(), "check --role worker", 78).await;
     let expected_warning = "5days is not longer than the 30days during which an event can be redelivered: \
                    14days in the queue + 14days";
     assert_contains(&reported, expected_warning);

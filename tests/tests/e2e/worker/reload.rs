@@ -1,4 +1,4 @@
-//! Tests reloading `worker.toml` in a running `hookgate-worker`.
+//! Tests reloading `hookgate.toml` in a separate worker.
 
 use hookgate_tests::assert::assert_contains;
 use hookgate_tests::poll::until;
@@ -14,7 +14,7 @@ async fn until_reload_count(worker: &Worker, result: &str, count: u32) {
 #[tokio::test]
 async fn sighup_reloads_the_destinations_and_a_bad_change_keeps_the_old_ones() {
     let site = WorkerSite::new("").await;
-    site.edit("[admin]", "[reload]\nwatch = '0s'\n[admin]");
+    site.edit("[admin]", "[plugins]\nwatch = '0s'\n[admin]");
     site.edit("attempts = 3", "");
     let worker = site.worker("").await;
     site.destination.reject("/acme/orders a0", 503);
@@ -28,7 +28,7 @@ async fn sighup_reloads_the_destinations_and_a_bad_change_keeps_the_old_ones() {
         &worker.admin_page("/metrics").await,
         "hookgate_worker_reload_refused 1",
     );
-    for part in ["worker.toml:", "did you mean `effects`?"] {
+    for part in ["hookgate.toml:", "did you mean `effects`?"] {
         assert_contains(&site.log(), part);
     }
     site.consumed.deliver("b0", "b").await;
@@ -49,7 +49,7 @@ async fn sighup_reloads_the_destinations_and_a_bad_change_keeps_the_old_ones() {
     until_reload_count(&worker, "taken", 1).await;
     site.until_drained().await;
     assert_eq!(new_destination.accepted_events(), ["/acme/orders a0"]);
-    site.until_logged("changes in [queue] take effect at the next start")
+    site.until_logged("changes in [worker] take effect at the next start")
         .await;
     worker.stop().await;
 }
@@ -58,7 +58,7 @@ async fn sighup_reloads_the_destinations_and_a_bad_change_keeps_the_old_ones() {
 async fn a_changed_file_or_secret_is_reloaded_without_a_signal() {
     let site = WorkerSite::new("").await;
     let write = |text| site.write("header.key", text);
-    site.edit("[admin]", "[reload]\nwatch = '50ms'\n[admin]");
+    site.edit("[admin]", "[plugins]\nwatch = '50ms'\n[admin]");
     let worker = site.worker("").await;
     write("first");
     let tenant_config = format!(
@@ -81,20 +81,4 @@ async fn a_changed_file_or_secret_is_reloaded_without_a_signal() {
         run_cli(site.path(), "destinations list", 0).await,
         "acme/own  active\neffects  active\n"
     );
-}
-
-#[tokio::test]
-async fn a_worker_without_a_file_logs_sighup_and_keeps_running() {
-    let site = WorkerSite::new("").await;
-    let listener = format!(
-        "[queue.listen]\naddress = '{}'\naccess_keys.worker = 'file:access.key'\n",
-        site.consumed.queue()
-    );
-    site.write("hookgate.toml", listener);
-    let worker = Worker::start_with(site.path(), &["--to", &site.url], &[])
-        .await
-        .expect("it starts");
-    worker.signal(Signal::HUP).expect("a signal");
-    site.until_logged("SIGHUP is ignored").await;
-    worker.stop().await;
 }

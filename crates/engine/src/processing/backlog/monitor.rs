@@ -12,7 +12,6 @@ use hookgate_delivery::log_target;
 use hookgate_delivery::parking::backlog::settings::BacklogSettings;
 use hookgate_delivery::parking::backlog::{BacklogSize, BacklogSnapshot};
 use hookgate_delivery::parking::{Parking, ParkingError};
-use hookgate_delivery::program;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -192,7 +191,7 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
             (true, false, true) => tracing::info!(target: log_target::EVENTS, "the backlog is on"),
             (false, _, false) | (true, true, false) => tracing::warn!(
                 target: log_target::EVENTS,
-                "the backlog is off, so one destination can delay the others: see `{} migrate --help`", program::name()
+                "the backlog is off, so one destination can delay the others: see `hookgate migrate --help`"
             ),
             _ => {}
         }

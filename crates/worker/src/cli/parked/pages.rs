@@ -13,8 +13,8 @@ use tokio::time::{Instant, Interval, MissedTickBehavior, interval_at};
 use super::ChangeArgs;
 use super::print::{count, print_rerouted_totals};
 use super::store::{ParkingAccess, outside_runtime};
+use crate::cli::locator::WorkerLocator;
 use crate::cli::plan::{PLAN_CHANGED, plan_id};
-use crate::cli::source::WorkerLocator;
 use crate::cli::{CommandError, command_failure};
 
 /// The interval between progress lines.

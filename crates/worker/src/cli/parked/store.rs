@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use hookgate_delivery::clock::wall_ms;
 use hookgate_delivery::parking::command::{
-    Audit, Command, CommandKind, DetailedReport, RelatedStores, SkipUnit, scope_of,
+    Audit, Command, DetailedReport, RelatedStores, SkipUnit, scope_of,
 };
 use hookgate_delivery::parking::{Parking as _, ParkingError};
 use hookgate_parking::any::{AnyParking, ParkingSettings};
@@ -15,10 +15,10 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::task::spawn_blocking;
 
+use crate::admin::AdminEndpoint;
 use crate::cli::admin_client::{COMMAND_TIMEOUT, send_request};
-use crate::cli::source::{RemoteParking, WorkerLocator};
+use crate::cli::locator::{RemoteParking, WorkerLocator};
 use crate::cli::{CommandError, command_failure};
-use crate::config::admin::AdminEndpoint;
 
 pub(crate) enum ParkingAccess {
     Store(AnyParking),
@@ -42,9 +42,9 @@ impl ParkingAccess {
             remote => AnyParking::open(remote, proxy).await,
         };
         match open_result {
-            Err(ParkingError::InUse(_)) => Ok(Self::Worker(
-                outside_runtime(|| config.endpoint(true))?.into(),
-            )),
+            Err(ParkingError::InUse(_)) => {
+                Ok(Self::Worker(outside_runtime(|| config.endpoint())?.into()))
+            }
             opened => opened.map(Self::Store).map_err(command_failure),
         }
     }
@@ -62,34 +62,24 @@ impl ParkingAccess {
         related: &RelatedStores,
         plan: Option<String>,
     ) -> Result<DetailedReport, CommandError> {
-        let report = match (self, destination) {
-            (Self::Store(parking), _) => {
+        match self {
+            Self::Store(parking) => {
                 let scope = scope_of(destination);
                 let page = Box::pin(command.page_in(parking, scope, unit, related, wall_ms()));
-                return page.await.map_err(command_failure);
+                page.await.map_err(command_failure)
             }
-            (Self::Remote(remote), _) => {
+            Self::Remote(remote) => {
                 let remote = Arc::clone(remote);
                 let command = command.clone();
                 let destination = destination.map(str::to_owned);
                 let page =
                     move || remote.page(&command, destination.as_deref(), unit, plan.as_deref());
-                return spawn_blocking(page).await.map_err(command_failure)?;
+                spawn_blocking(page).await.map_err(command_failure)?
             }
-            // An older worker, which would remove all items of a split event, rejects this path.
-            (Self::Worker(worker), _) if command.what == CommandKind::Skip => {
-                return post(worker, "/parked/skip-page", &(destination, unit, command)).await;
+            Self::Worker(worker) => {
+                post(worker, "/parked/command", &(destination, unit, command)).await
             }
-            (Self::Worker(worker), None) => post(worker, "/parked/page", command).await?,
-            // An older worker would ignore an additional field, and change the events of all destinations.
-            (Self::Worker(worker), Some(name)) => {
-                post(worker, "/parked/destination-page", &(name, command)).await?
-            }
-        };
-        Ok(DetailedReport {
-            report,
-            ..DetailedReport::default()
-        })
+        }
     }
 
     pub async fn audit(&self, limit: usize) -> Result<Vec<Audit>, CommandError> {

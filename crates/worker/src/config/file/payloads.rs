@@ -20,7 +20,7 @@ pub struct Payloads {
     pub url: Option<String>,
     /// The bucket's region. Default: that of the queue, or else the region from the environment.
     pub region: Option<String>,
-    /// The endpoint of a server that is compatible with S3. Default: `aws.endpoint` in `hookgate.toml`, or else AWS.
+    /// The endpoint of a server that is compatible with S3. Default: `aws.endpoint`, or else AWS.
     pub endpoint: Option<String>,
 }
 

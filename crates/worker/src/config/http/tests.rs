@@ -5,7 +5,7 @@ use crate::config::tests::load_text;
 /// Returns a configuration whose destination has these settings.
 fn config_with_settings(settings: &str) -> String {
     format!(
-        "[queue]\nurl = 'http://127.0.0.1:1/0/events.fifo'\n[[routes]]\nto = ['app']\n\
+        "[[routes]]\nto = ['app']\n\
          [destinations.app]\nurl = 'http://app.test/'\n{settings}"
     )
 }
@@ -137,7 +137,14 @@ async fn a_rate_limit_sets_the_interval_between_requests() {
         let worker = load_text(&config_with_settings(settings), &[])
             .unwrap()
             .settings;
-        let pace = worker.destinations["app"].call.pace().unwrap();
+        let pace = worker
+            .routing
+            .get("app")
+            .unwrap()
+            .destination
+            .call
+            .pace()
+            .unwrap();
         let started_at = tokio::time::Instant::now();
         pace.next_request().await;
         pace.next_request().await;

@@ -73,9 +73,9 @@ impl SlowSandbox {
     /// Returns the previewer of an API tenant. `destination` and `route` are further keys of those tables.
     fn previewer(&self, destination: &str, route: &str, audience: Audience) -> Previewer {
         let sections = WorkerSections {
-            file: File {
+            file: ParsedSections {
                 programs: Some(Arc::new(self.clone())),
-                ..File::default()
+                ..ParsedSections::default()
             },
             directory: ".".into(),
             aws_proxy: None,

@@ -170,7 +170,7 @@ async fn the_inbox_has_the_providers_method_path_query_and_headers() {
     put(&site, "/a?to=1").await;
     let _worker = site.worker("").await;
     site.until_drained().await;
-    let config = site.read("worker.toml");
+    let config = site.read("hookgate.toml");
     let url = config
         .rsplit("url = '")
         .next()

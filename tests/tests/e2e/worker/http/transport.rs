@@ -252,7 +252,7 @@ async fn proxy_variables_apply_only_if_enabled_and_the_target_is_still_filtered(
     let unresolvable = "a".repeat(64);
     for (arguments, destination, expected) in [
         (
-            "check --offline",
+            "check --role worker --offline",
             local_settings.clone(),
             "HTTP_PROXY is ignored",
         ),
@@ -303,13 +303,13 @@ async fn gateway_and_worker_reach_aws_through_a_proxy() {
         let (code, _, printed) = crate::consume::hookgate(&directory, command).await;
         assert_eq!(code, 0, "{printed}");
     }
-    let config = format!(
-        "[aws]\n{proxy_setting}\n[queue]\nurl = '{queue}'\ndead_letters = '{endpoint}/000000000000/events-dead.fifo'\nregion = 'eu-central-1'\n[parking]\npath = 'parking'\n[[routes]]\nto = []\n"
+    let worker = format!(
+        "[worker]\ndead_letters = '{endpoint}/000000000000/events-dead.fifo'\n[parking]\npath = 'parking'\n[[routes]]\nto = []\n"
     );
-    std::fs::write(directory.path().join("worker.toml"), config).unwrap();
-    let mut check_command = worker::command(directory.path());
+    std::fs::write(directory.path().join("hookgate.toml"), backends + &worker).unwrap();
+    let mut check_command = gateway::command(directory.path());
     let check_output = check_command
-        .arg("check")
+        .args(["check", "--role", "worker"])
         .envs(crate::consume::ENVIRONMENT)
         .output()
         .await

@@ -35,7 +35,7 @@ impl Shop {
     }
 
     async fn assert_check_fails(&self, description: &str) {
-        let check_output = run_cli(self.path(), "check", 78).await;
+        let check_output = run_cli(self.path(), "check --role worker", 78).await;
         assert_contains(&check_output, description);
     }
 }
@@ -44,7 +44,7 @@ impl Shop {
 async fn events_wait_while_the_schema_is_too_old_or_too_new() {
     let shop = Shop::unmigrated(Postgres::shared(), QueueSite::start("").await).await;
     let old_schema_message = "the schema `hookgate` is at version 0, and this worker needs 1";
-    shop.assert_check_fails("hint: run `hookgate-worker migrate`")
+    shop.assert_check_fails("hint: run `hookgate migrate`")
         .await;
     shop.expect_to_wait(old_schema_message)
         .await
@@ -82,7 +82,7 @@ async fn events_wait_while_a_right_or_the_function_is_missing() {
     shop.assert_check_fails(r#"there is no function "public"."count""#)
         .await;
     shop.edit("\"count\"", "\"credit\"\ninbox = true");
-    run_cli(shop.path(), "check", 0).await;
+    run_cli(shop.path(), "check --role worker", 0).await;
     let _worker = shop
         .expect_to_wait("permission denied for table wallets")
         .await;
@@ -175,9 +175,9 @@ async fn a_serialization_failure_is_tried_again_and_opens_no_circuit() {
         .query("BEGIN; INSERT INTO wallets VALUES ('a', 1)")
         .await;
     shop.pay(&["a0"]).await;
-    let mut command = worker::command(shop.path());
+    let mut command = gateway::command(shop.path());
     command
-        .arg("run")
+        .args(["--log-format", "json", "serve", "--role", "worker"])
         .env("HOOKGATE_LOG", "info,hookgate_consumer::work=debug");
     let worker = Worker::spawn(command, shop.path()).await.unwrap();
     let waiters_query = "SELECT count(*) FROM pg_locks WHERE NOT granted AND pg_backend_pid() = ANY (pg_blocking_pids(pid))";
@@ -213,7 +213,7 @@ async fn a_function_that_raises_parks_its_key_at_once_and_a_replay_credits_it() 
     }
     assert_eq!(shop.log().matches("an attempt failed").count(), 1);
     shop.sql.query("DROP TRIGGER trouble ON wallets").await;
-    shop.json("replay --all").await;
+    shop.json("parked retry --wait --all").await;
     assert_eq!(shop.sql.query(TOTALS_SQL).await, "3|300");
 }
 

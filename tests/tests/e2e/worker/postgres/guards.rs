@@ -85,7 +85,7 @@ async fn a_gap_and_a_repeated_sequence_number_stay_parked_until_the_operator_dec
     assert_contains(&show_output, "set the key to 41");
     assert_eq!(shop.sql.query(APPLIED_SEQUENCES_SQL).await, "1");
     shop.sql.query(guide_sql_block("INSERT INTO")).await;
-    run_cli(shop.path(), "replay --all", 0).await;
+    run_cli(shop.path(), "parked retry --wait --all", 0).await;
     assert_eq!(shop.sql.query(APPLIED_SEQUENCES_SQL).await, "1 42 43");
 
     pay(&shop.consumed, "another", "a", 43).await;

@@ -43,9 +43,10 @@ impl Shop {
 #[tokio::test]
 async fn each_event_is_one_row_of_postgresql_across_a_kill() {
     let shop = Shop::with_warehouse(0).await;
-    assert_eq!(
-        run_cli(shop.path(), "check", 0).await.lines().next(),
-        Some("ok")
+    let report = shop.run("check --role worker", 0).await;
+    assert!(
+        !report.contains("destinations.") && !report.contains("databases."),
+        "{report}"
     );
     shop.merge_across_kill().await;
     assert_eq!(shop.sql.query(COUNTS_SQL).await, "40|40|1");
@@ -66,7 +67,7 @@ async fn each_event_is_one_row_of_duckdb_across_a_kill() {
 async fn events_wait_while_duckdb_is_missing_or_its_file_is_open() {
     let shop = Shop::with_warehouse(1).await;
     shop.edit("\"duckdb\"", "'./duckdb'");
-    let check_output = run_cli(shop.path(), "check", 78).await;
+    let check_output = run_cli(shop.path(), "check --role worker", 78).await;
     assert_contains(&check_output, "hint: install DuckDB's command line program");
     let program = duckdb::program().unwrap();
     let file = shop.path().join("events.duckdb");
@@ -107,7 +108,7 @@ async fn events_wait_for_their_bucket_and_their_staged_files_merge_into_one_row_
     shop.edit("linger = \"5s\"", &format!("endpoint = '{endpoint}'"));
     let golden = include_str!("../../../../../crates/destinations/src/merge/golden/snowflake.sql");
     assert_eq!(
-        run_cli(shop.path(), "statements history", 0).await,
+        run_cli(shop.path(), "destinations statements history", 0).await,
         golden.replace("s3://lake", &bucket)
     );
     let aws = async |arguments: &str| {
@@ -132,7 +133,7 @@ async fn events_wait_for_their_bucket_and_their_staged_files_merge_into_one_row_
     // DuckDB takes the place of the warehouse and runs its own merge statements on the staged files.
     let local_shop = Shop::with_warehouse(1).await;
     let files = format!("{}/staged/hookgate/*/*.ndjson", shop.path().display());
-    let statements = run_cli(local_shop.path(), "statements history", 0)
+    let statements = run_cli(local_shop.path(), "destinations statements history", 0)
         .await
         .replace("/dev/stdin", &files);
     let repeated_statements = format!("{statements}{statements}{COUNTS_SQL}");

@@ -294,7 +294,7 @@ async fn rows_wait_for_their_queue_and_become_messages_that_a_consumer_reads() {
         .await
         .unwrap();
     until("it is killed", || std::future::ready(victim.has_exited())).await;
-    assert_eq!(shop.check().await, "ok\n");
+    assert_eq!(shop.check().await, "no problems in relay.toml\n");
     let large = "INSERT INTO hookgate.outbox (destination, key, type, body)
         VALUES ('ledger', 'large', 'booked', repeat('b', 1048576)::bytea)";
     shop.sql.query(large).await;
@@ -343,11 +343,7 @@ async fn a_relay_waits_for_its_schema_and_each_command_rejects_the_others_file()
     shop.sql
         .query("DELETE FROM hookgate.schema_versions WHERE version >= 2")
         .await;
-    assert!(
-        shop.check()
-            .await
-            .contains("hint: run `hookgate-worker migrate`")
-    );
+    assert!(shop.check().await.contains("hint: run `hookgate migrate`"));
     let relay = shop.relay(&[]).await;
     shop.until_logged("is at version 1, and this worker needs 2")
         .await;
@@ -360,15 +356,17 @@ async fn a_relay_waits_for_its_schema_and_each_command_rejects_the_others_file()
         .await;
     shop.until_query(COUNT_OUTBOX_ROWS, "0").await;
     assert_eq!(relay.admin_page("/readyz").await, "ready\n");
+    shop.site.write("empty.toml", "[outbox]");
     for (arguments, hint) in [
         (
-            "run --config relay.toml",
-            "hint: run `hookgate-worker relay`",
+            "serve --config relay.toml",
+            "run `hookgate relay` with that file",
         ),
         (
-            "relay --config worker.toml",
-            "hint: give the relay a separate file that has an [outbox] section",
+            "relay --config hookgate.toml",
+            "outbox.database: this key is required",
         ),
+        ("migrate --config empty.toml", "no databases are configured"),
         (
             "parked list --config relay.toml",
             "hint: query the table `outbox`",

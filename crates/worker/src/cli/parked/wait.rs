@@ -1,22 +1,20 @@
-//! `parked retry --wait`, and the older `replay` commands: marks keys for retry and waits until they are unparked. The running
-//! workers deliver the events, so the retry continues if this command is interrupted.
+//! `parked retry --wait`: marks keys for retry and waits until they are unparked. The running workers deliver the events, so the
+//! retry continues if this command is interrupted.
 
 use std::collections::BTreeMap;
 use std::io::Write;
 use std::time::Duration;
 
-use clap::Args;
 use hookgate_delivery::parking::KeyState;
-use hookgate_delivery::parking::command::{Command, CommandKind, DetailedReport, Report, Row};
-use hookgate_delivery::program;
+use hookgate_delivery::parking::command::{Command, DetailedReport, Report, Row};
 use serde::Serialize;
 use tokio::time::{Instant, sleep};
 
+use super::ChangeArgs;
 use super::pages::{PROGRESS_INTERVAL, Pages};
 use super::print::{self, count};
 use super::store::{ParkingAccess, outside_runtime};
-use super::{ChangeArgs, RetryArgs};
-use crate::cli::source::WorkerLocator;
+use crate::cli::locator::WorkerLocator;
 use crate::cli::{CommandError, command_failure, runtime};
 
 /// The interval for polling the keys that are being retried.
@@ -27,34 +25,9 @@ const STALL_THRESHOLD: Duration = Duration::from_secs(15);
 
 const NO_WORKER_MESSAGE: &str = "no worker is running here\nhint: start the worker first, or use `parked retry` without `--wait`";
 
-const HELP: &str = "\
-All events of a selected key are replayed, including events that do not match the filters.
-The replay continues if this command is interrupted; use `parked stop` to stop it.
-The exit code is 1 if events are still parked afterwards.
-
-Examples:
-  hookgate-worker replay --key acme.orders.ann
-  hookgate-worker replay --source acme/orders --since 7d --rate 50 --dry-run";
-
-/// Redeliver parked events, in order within each key, and wait for the result
-#[derive(Debug, Args)]
-#[command(
-    after_help = HELP,
-    mut_arg("kind", |arg| arg.help("Select only keys with an event of this type; `*` matches any text")),
-    mut_arg("since", |arg| arg.help("Select only keys with an event received at or after this time: \
-        2026-01-31T12:00+01:00, 2026-01-31, today, Unix time, or an age such as 7d")),
-    mut_arg("until", |arg| arg.help("Select only keys with an event received before this time")),
-    mut_arg("rate", |arg| arg.help("The maximum number of events per second for all keys together, per worker; 0 \
-        for no limit")),
-)]
-pub struct ReplayCommand<L: WorkerLocator> {
-    #[command(flatten)]
-    paced: RetryArgs<L>,
-}
-
-/// The result of a replay, in the form that `--json` prints.
+/// The result of a retry, in the form that `--json` prints.
 #[derive(Serialize)]
-struct ReplayReport {
+struct RetryReport {
     #[serde(flatten)]
     report: Report,
     /// The keys that failed again and are still parked.
@@ -63,15 +36,6 @@ struct ReplayReport {
     plan: Option<String>,
 }
 
-impl<L: WorkerLocator> ReplayCommand<L> {
-    /// Runs the command.
-    pub fn run(&self, out: &mut dyn Write, err: &mut dyn Write) -> Result<(), CommandError> {
-        let (_, command) = self.paced.command(CommandKind::Replay, None)?;
-        retry_and_wait(&self.paced.change, command, "replaying", out, err)
-    }
-}
-
-/// `verb` starts the first line of progress.
 pub(super) fn retry_and_wait<L: WorkerLocator>(
     change @ ChangeArgs {
         which: selection,
@@ -80,11 +44,10 @@ pub(super) fn retry_and_wait<L: WorkerLocator>(
         ..
     }: &ChangeArgs<L>,
     mut command: Command,
-    verb: &str,
     out: &mut dyn Write,
     err: &mut dyn Write,
 ) -> Result<(), CommandError> {
-    let replay_report = runtime()?.block_on(async {
+    let retry_report = runtime()?.block_on(async {
         let store = ParkingAccess::open(&common.config, command.changes()).await?;
         if command.changes() && store.is_stopped_worker() {
             return Err(command_failure(NO_WORKER_MESSAGE));
@@ -96,24 +59,24 @@ pub(super) fn retry_and_wait<L: WorkerLocator>(
             let mut warnings = Vec::new();
             outside_runtime(|| common.config.record(&command, &report.keys, &mut warnings));
             err.write_all(&warnings).map_err(command_failure)?;
-            watch(&pages, &command, &report, verb, err).await?
+            watch(&pages, &command, &report, err).await?
         } else {
             Vec::new()
         };
-        Ok(ReplayReport {
+        Ok(RetryReport {
             report,
             failed: failed_keys,
             plan,
         })
     })?;
-    let keys = replay_report.report.keys.len() as u64;
-    let failed_count = replay_report.failed.len() as u64;
+    let keys = retry_report.report.keys.len() as u64;
+    let failed_count = retry_report.failed.len() as u64;
     print::print_buffered(out, |out| {
-        match (common.json, replay_report.report.changed) {
-            (true, _) => print::print_json(&replay_report, out),
-            (false, false) => print::report(&command, &replay_report.report, &[], out),
+        match (common.json, retry_report.report.changed) {
+            (true, _) => print::print_json(&retry_report, out),
+            (false, false) => print::report(&command, &retry_report.report, &[], out),
             (false, true) => {
-                print::print_table(&replay_report.failed, out)?;
+                print::print_table(&retry_report.failed, out)?;
                 writeln!(
                     out,
                     "{} of {} unparked",
@@ -123,13 +86,12 @@ pub(super) fn retry_and_wait<L: WorkerLocator>(
             }
         }
     })?;
-    plan.print_hint(replay_report.plan.as_deref().filter(|_| !common.json), err);
+    plan.print_hint(retry_report.plan.as_deref().filter(|_| !common.json), err);
     match failed_count {
         0 => Ok(()),
         _ => Err(command_failure(format!(
-            "{} parked again\nhint: `{} parked show` prints the errors",
-            count(failed_count, "key"),
-            program::name()
+            "{} parked again\nhint: `hookgate parked show` prints the errors",
+            count(failed_count, "key")
         ))),
     }
 }
@@ -139,7 +101,6 @@ async fn watch(
     pages: &Pages<'_>,
     command: &Command,
     report: &Report,
-    verb: &str,
     err: &mut dyn Write,
 ) -> Result<Vec<Row>, CommandError> {
     let mut remaining_by_key: BTreeMap<_, _> = report
@@ -157,7 +118,7 @@ async fn watch(
     let mut reported_amount = format_amount(&remaining_by_key);
     let mut reported_at = Instant::now();
     let mut moved_at = Instant::now();
-    let _ = writeln!(err, "{verb} {reported_amount}");
+    let _ = writeln!(err, "retrying {reported_amount}");
     let mut list_command = Command::default();
     let mut failed = Vec::new();
     list_command.which.key.clone_from(&command.which.key);
