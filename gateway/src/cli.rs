@@ -184,14 +184,11 @@ pub struct ConfigFile {
     pub config: PathBuf,
 }
 
-/// Returns whether `config` is the default configuration, and does not exist.
-fn is_unconfigured(config: &Path) -> bool {
-    config == Path::new(DEFAULT_CONFIG) && !config.exists()
-}
-
 /// Returns whether there is no configuration, but the default parking directory of a Rust `Consumer`.
 fn is_consumer(config: &Path) -> bool {
-    is_unconfigured(config) && Path::new(DEFAULT_PARKING_DIRECTORY).is_dir()
+    config == Path::new(DEFAULT_CONFIG)
+        && !config.exists()
+        && Path::new(DEFAULT_PARKING_DIRECTORY).is_dir()
 }
 
 /// Runs a command and returns its exit code. If the reader closes the output early, the command still finishes and

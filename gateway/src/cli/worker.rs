@@ -108,13 +108,13 @@ pub(super) fn run_destinations(
         }
         DestinationsCommand::List { options, file, .. }
             if options.is_json()
-                && !options.address.is_requested(&file.config)
+                && !options.address.is_requested_for_worker(&file.config)
                 && file.is_standalone() =>
         {
             return exit_code(Err(no_json()), err);
         }
         DestinationsCommand::List { options, file, .. }
-            if options.is_json() || options.address.is_requested(&file.config) =>
+            if options.is_json() || options.address.is_requested_for_worker(&file.config) =>
         {
             return admin_client::exit_code(
                 status::print_destinations(options, &file.config, out),

@@ -21,7 +21,7 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 use crate::cli::admin_client::{AdminClientError, Result, load_running_config, runtime};
-use crate::cli::{is_consumer, is_unconfigured};
+use crate::cli::is_consumer;
 
 const URL_VARIABLE: &str = "HOOKGATE_API_URL";
 const TOKEN_VARIABLE: &str = "HOOKGATE_API_TOKEN";
@@ -43,7 +43,7 @@ pub struct ApiAddress {
 /// The options of a command that uses the API only on request.
 #[derive(Debug, clap::Args)]
 #[command(
-    mut_arg("api", |arg| arg.help("Use the management API at this URL [default: $HOOKGATE_API_URL, if there is no hookgate.toml, parking/ or --config]")),
+    mut_arg("api", |arg| arg.help("Use the management API at this URL [default: $HOOKGATE_API_URL, if there is no hookgate.toml and no --config]")),
     mut_arg("token", |arg| arg.help("Use the management API with this token, as env:NAME or file:PATH [default: $HOOKGATE_API_TOKEN]")),
 )]
 pub struct OptionalApi {
@@ -126,6 +126,15 @@ pub(in crate::cli) fn parse<T: DeserializeOwned>(body: Value) -> Result<T> {
 }
 
 impl OptionalApi {
+    /// Like [`Self::connect`], for a command that a Rust `Consumer` has too.
+    pub(in crate::cli) fn connect_for_worker(&self, config: &Path) -> Result<Option<ApiClient>> {
+        if self.address.is_requested_for_worker(config) {
+            self.connect(config)
+        } else {
+            Ok(None)
+        }
+    }
+
     /// Connects to the API if the user has asked for it.
     pub(in crate::cli) fn connect(&self, config: &Path) -> Result<Option<ApiClient>> {
         let is_requested = self.address.is_requested(config);
@@ -168,9 +177,9 @@ impl ApiAddress {
     }
 
     /// Returns the URL for a command that can also work without the API. The variable may be set for other commands, and
-    /// for another installation, so it overrides neither a configuration nor a consumer's directory.
+    /// for another installation, so it does not override a configuration.
     fn url_unless_local(&self, config: &Path) -> Option<String> {
-        let has_no_config = is_unconfigured(config) && !is_consumer(config);
+        let has_no_config = config == Path::new("hookgate.toml") && !config.exists();
         self.url().filter(|_| self.api.is_some() || has_no_config)
     }
 
@@ -179,7 +188,12 @@ impl ApiAddress {
         self.has_explicit_options() || self.url_unless_local(config).is_some()
     }
 
-    /// Like [`Self::connect`], for such a command.
+    /// Like [`Self::is_requested`], for a command that a Rust `Consumer` has too. The variable does not override its directory.
+    pub(in crate::cli) fn is_requested_for_worker(&self, config: &Path) -> bool {
+        self.has_explicit_options() || (self.is_requested(config) && !is_consumer(config))
+    }
+
+    /// Like [`Self::connect`], for a command that can also work without the API.
     pub(in crate::cli) fn connect_unless_local(&self, config: &Path) -> Result<ApiClient> {
         let url = self.url_unless_local(config);
         // The token in the environment belongs to the URL in the environment.

@@ -15,7 +15,7 @@ use crate::cli::admin_client::{AdminClientError, load_running_config};
 pub(in crate::cli) fn is_requested(name: &str, options: &ApiOptions, config: &Path) -> bool {
     let has_api =
         || !load_running_config(config).is_ok_and(|(loaded, _)| loaded.settings.api.is_none());
-    options.address.is_requested(config)
+    options.address.is_requested_for_worker(config)
         || (name.contains('/')
             && (options.address.url().is_some() || (options.is_json() && has_api())))
 }

@@ -221,7 +221,7 @@ impl WorkerLocator for ParkingLocation {
     fn remote_parking(&self) -> Result<Option<Arc<dyn RemoteParking>>, CommandError> {
         let client = self
             .api
-            .connect(&self.file.config)
+            .connect_for_worker(&self.file.config)
             .map_err(remote_parking::command_error)?;
         Ok(client.map(|client| Arc::new(ApiParking(client)) as _))
     }

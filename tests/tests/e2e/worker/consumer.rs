@@ -62,6 +62,9 @@ async fn the_commands_need_no_configuration_in_the_directory_of_a_consumer() {
         ("HOOKGATE_API_TOKEN", ACCESS_SECRET),
     ];
     let site = Site::for_worker(setup::directory(), &api);
+    std::fs::create_dir(site.path().join("parking")).unwrap();
+    // Other commands still use that installation.
+    site.expect("history search", 1, "127.0.0.1:1").await;
     let mut consumer = consumer(&queue, ParkingSettings::File(site.path().join("parking")));
     consumer.admin = Some(([127, 0, 0, 1], 0).into());
     let pause_and_resume = async {
