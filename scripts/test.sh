@@ -9,7 +9,7 @@ export TEST_LEVEL=$1
 shift
 target=$(realpath -m "${CARGO_TARGET_DIR:-target}")
 export FAILPOINT_PLUGIN_CACHE=$target/tmp/compiled-plugins
-export FAILPOINT_TIMERS=reload-settle=100
+export FAILPOINT_TIMERS='reload-settle=100;worker-probe=1'
 work=$(mktemp -d)
 # test-runner.sh writes the level of each test to list.PID. Those files are joined when the tests have ended.
 list=$work/list

@@ -9,7 +9,7 @@ use hookgate_delivery::breaker;
 use hookgate_delivery::breaker::Breaker;
 use hookgate_delivery::destination::{Deliver, Destination};
 use hookgate_delivery::outcome::Failure;
-use hookgate_delivery::parking::FINISHED;
+use hookgate_delivery::parking::backlog::held::has_been_held;
 use hookgate_destinations::handler::{Handler, Webhook};
 use hookgate_destinations::transaction::{Handling, InTransaction};
 use hookgate_engine::limits::Limits;
@@ -262,9 +262,10 @@ impl Consumer {
             ),
             (
                 "name",
-                matches!(&*self.name, "" | FINISHED).then_some(
-                    "the name must not be empty or `*`\nhint: use a word, such as \"billing\"",
-                ),
+                (self.name.is_empty() || has_been_held(std::slice::from_ref(&self.name)))
+                    .then_some(
+                        "the name must not be empty or `*`\nhint: use a word, such as \"billing\"",
+                    ),
             ),
             ("timeout", bounds::check_timeout(self.timeout)),
             ("attempts", bounds::check_not_zero(&self.backoff.attempts)),

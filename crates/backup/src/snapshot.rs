@@ -85,7 +85,6 @@ fn write_file_records(
     identity: &[u8],
     to: &mut dyn Write,
 ) -> Result<(), BackupError> {
-    // Release 0.3.0 rejects an unknown file, but ignores this field.
     stream::write_record(
         to,
         stream::STORE_TAG,

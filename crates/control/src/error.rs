@@ -25,6 +25,12 @@ pub enum ControlError {
         "the control store needs a release that supports its schema version {0}\nhint: run the release that last wrote it"
     )]
     Version(i64),
+    /// The store has this older schema version.
+    #[error(
+        "the control store has schema version {0}, and needs a migration\n\
+         hint: run `hookgate migrate` if it is in PostgreSQL; otherwise `hookgate serve` migrates it when it starts"
+    )]
+    Outdated(i64),
     /// The store is not the one that has been used so far.
     #[error("{0}\nhint: {hint}", hint = .0.hint())]
     Lost(ControlLoss),
@@ -81,7 +87,7 @@ impl ControlLoss {
     /// Returns the remedy.
     pub fn hint(self) -> &'static str {
         if self == Self::Restoring {
-            return "wait for `pg_restore`, or repeat it with `--clean --if-exists`; without a backup, \
+            return "wait for `pg_restore`, or drop the schema and repeat it; without a backup, \
                     drop the schema and run `hookgate stores accept-loss control`";
         }
         "check `api.path` and `api.database`; restore the store with `hookgate restore DIR --only control --force` or `pg_restore`, \

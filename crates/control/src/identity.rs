@@ -135,8 +135,8 @@ impl ExpectedStore {
         Ok(header)
     }
 
-    /// Returns whether a store was restored from a backup that is older than the `expected` id. A store that release 0.3.0 has
-    /// created again has no id either, but it has no tenant from that time.
+    /// Returns whether a store was restored from a backup that is older than the `expected` id. A store that was created again
+    /// may have no id either, but it has no tenant from that time.
     fn is_early_copy(
         &self,
         expected: &ControlId,
@@ -186,27 +186,30 @@ impl ControlGuard {
         change(Arc::make_mut(&mut self.lock()))
     }
 
-    /// Opens the expected store, and upgrades it if necessary. Creates a store only if none is expected.
+    /// Opens the expected store. Creates a store only if none is expected.
     pub fn open(&self, location: &Location) -> Result<ControlStore> {
         let expected = self.expected_store();
         let store = match expected.find(location)? {
-            Some(store) => store.upgrade()?,
+            Some(store) => store.into_writable()?,
             None if expected.awaits_parking && location.directory().is_none() => {
                 return Err(ControlError::AwaitsParking);
             }
             None => ControlStore::open(location)?,
         };
-        let header = store.header()?;
-        if header.id.is_empty() {
-            let new = ControlId::new(self.clock.wall_ms(), header.head.version)?;
-            store.assign_id(expected.assigned_ids().next().unwrap_or(&new))?;
-        }
+        self.verify(&store)?;
         Ok(store)
     }
 
-    /// Fails unless a connection still leads to the expected store.
+    /// Fails unless a connection still leads to the expected store. Gives the store an id if it has none.
     pub fn verify(&self, store: &ControlStore) -> Result<StoreHeader> {
-        self.expected_store().verify(store)
+        let expected = self.expected_store();
+        let header = expected.verify(store)?;
+        if !header.id.is_empty() {
+            return Ok(header);
+        }
+        let new = ControlId::new(self.clock.wall_ms(), header.head.version)?;
+        store.assign_id(expected.assigned_ids().next().unwrap_or(&new))?;
+        expected.verify(store)
     }
 
     /// Expects only this store from now on. Returns whether it is older than its records.

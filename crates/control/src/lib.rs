@@ -106,3 +106,9 @@ pub use store::audit::{AuditRecord, CommandRecord};
 pub use store::parking_records::ParkingRecord;
 pub use store::plugins::PluginVersion;
 pub use store::{ControlStore, back_up};
+
+/// The name of a gateway's snapshot in `api.path`.
+pub const SNAPSHOT_FILE: &str = "snapshot.sqlite";
+
+/// The name of a worker's snapshot. Both roles may run in one directory.
+pub const WORKER_SNAPSHOT_FILE: &str = "worker-snapshot.sqlite";

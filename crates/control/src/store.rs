@@ -22,20 +22,8 @@ use hookgate_sql::{Location, sqlite};
 use crate::error::{ControlError, ControlLoss, Result};
 use database::Database;
 
-/// The statements that create each version of the schema from the one before.
-const MIGRATIONS: [&str; 8] = [
-    include_str!("store/schema.sql"),
-    include_str!("store/plugins.sql"),
-    include_str!("store/sessions.sql"),
-    include_str!("store/identity.sql"),
-    include_str!("store/parking_ids.sql"),
-    include_str!("store/tenant_format.sql"),
-    include_str!("store/shared_sources.sql"),
-    include_str!("store/audit_detail.sql"),
-];
-
 /// The schema version of this release.
-const SCHEMA_VERSION: i64 = 8;
+const SCHEMA_VERSION: i64 = 9;
 
 /// The name of an embedded store's file.
 const FILE_NAME: &str = "control.sqlite";
@@ -43,23 +31,21 @@ const FILE_NAME: &str = "control.sqlite";
 /// A connection to the control store. Its methods block. After an error, open the store again.
 pub struct ControlStore {
     database: Database,
-    /// The schema version, or 0 if there are no tables.
-    version: i64,
 }
 
 impl ControlStore {
-    /// Opens a store whatever its identity is, and creates or upgrades it if necessary.
+    /// Opens a store whatever its identity is, and creates it if necessary.
     pub(crate) fn open(location: &Location) -> Result<Self> {
         match location {
             Location::Directory(directory) => Self::open_file(&directory.join(FILE_NAME)),
             Location::Postgres { schema, connect } => {
-                Self::migrate_schema(Database::connect(connect, schema))
+                Self::create_schema(Database::connect(connect, schema))
             }
         }
     }
 
     pub(crate) fn open_file(path: &Path) -> Result<Self> {
-        Self::migrate_schema(Database::create_file(path)?)
+        Self::create_schema(Database::create_file(path)?)
     }
 
     /// Opens a store without changing it. Returns `None` if it does not exist yet, and fails if it could not be created.
@@ -85,16 +71,15 @@ impl ControlStore {
         if database.is_being_restored()? {
             return Err(ControlLoss::Restoring.into());
         }
-        match read_version(&database)? {
-            0 => database.check_privileges().map(|()| None),
-            version => Ok(Some(Self { database, version })),
+        if has_schema(&database)? {
+            return Ok(Some(Self { database }));
         }
+        database.check_privileges().map(|()| None)
     }
 
     /// Prepares a store from [`Self::open_existing`] for writing.
-    pub(crate) fn upgrade(self) -> Result<Self> {
-        self.database.apply_settings()?;
-        Self::migrate_schema(self.database)
+    pub(crate) fn into_writable(self) -> Result<Self> {
+        self.database.apply_settings().map(|()| self)
     }
 
     /// Fails if the file has been removed or replaced, which SQLite does not notice.
@@ -120,22 +105,18 @@ impl ControlStore {
         Ok(())
     }
 
-    fn migrate_schema(database: Database) -> Result<Self> {
-        if read_version(&database)? < SCHEMA_VERSION {
+    fn create_schema(database: Database) -> Result<Self> {
+        if !has_schema(&database)? {
             database.write(|| {
-                let version = read_version(&database)?;
-                if version == 0 {
-                    database.create_schema()?;
+                // Another process may have been faster.
+                if has_schema(&database)? {
+                    return Ok(());
                 }
-                let mut pending_migrations =
-                    (1..).zip(MIGRATIONS).filter(|(next, _)| *next > version);
-                pending_migrations.try_for_each(|(_, migration)| database.batch(migration))
+                database.create_schema()?;
+                database.batch(include_str!("store/schema.sql"))
             })?;
         }
-        Ok(Self {
-            database,
-            version: SCHEMA_VERSION,
-        })
+        Ok(Self { database })
     }
 
     #[cfg(test)]
@@ -164,10 +145,10 @@ pub(crate) fn move_aside(directory: &Path, now: u64) -> Result<PathBuf> {
     Ok(directory.join(name))
 }
 
-/// Returns the schema version, or 0 if there are no tables. Fails if this release cannot use the store.
-fn read_version(database: &Database) -> Result<i64> {
+/// Returns whether the tables exist. Fails if this release cannot use them.
+fn has_schema(database: &Database) -> Result<bool> {
     if !database.has_tables()? {
-        return Ok(0);
+        return Ok(false);
     }
     let sql =
         "SELECT coalesce(max(version), 0), coalesce(max(works_from), 0) FROM {schema_versions}";
@@ -178,28 +159,27 @@ fn read_version(database: &Database) -> Result<i64> {
     match row.int(1)? {
         0 => Err(ControlLoss::Restoring.into()),
         needed if needed > SCHEMA_VERSION => Err(ControlError::Version(needed)),
-        _ => Ok(row.int(0)?),
+        _ if row.int(0)? < SCHEMA_VERSION => Err(ControlError::Outdated(row.int(0)?)),
+        _ => Ok(true),
     }
 }
 
 /// Copies the store in `directory` to the new directory `target` while it is in use. Returns the number of tenants in the
 /// copy, or `None` if there is no store.
 pub fn back_up(directory: &Path, target: &Path) -> Result<Option<u64>> {
-    let Some(original) = ControlStore::open_existing(&Location::Directory(directory.to_owned()))?
-    else {
-        return Ok(None);
-    };
+    let original = directory.join(FILE_NAME);
+    // A store that has yet to be migrated is copied as it is.
+    match ControlStore::open_existing_file(&original) {
+        Ok(Some(_)) | Err(ControlError::Outdated(_)) => {}
+        other => return other.map(|_| None),
+    }
     let path = Path::new(".").join(target).join(FILE_NAME);
     create_private_directory(target).map_err(ControlError::at(target))?;
     sqlite::create_private_file(&path).map_err(ControlError::at(&path))?;
     let name = path.as_os_str().as_encoded_bytes().to_vec();
-    original
-        .database
-        .query("VACUUM INTO CAST($1 AS TEXT)", &[name.into()])?;
+    Database::open_file(&original)?.query("VACUUM INTO CAST($1 AS TEXT)", &[name.into()])?;
+    let database = Database::create_file(&path)?;
     Ok(Some(
-        ControlStore::open_file(&path)?
-            .tenants_by_key()?
-            .values()
-            .sum(),
+        ControlStore { database }.tenants_by_key()?.values().sum(),
     ))
 }

@@ -148,7 +148,6 @@ impl Site {
             compiler: Mutex::default(),
             backlog_reads: AtomicU32::new(0),
             queues: Mutex::new(vec!["large".into(), "small".into()]),
-            is_backlog_off: AtomicBool::new(false),
         });
         let metrics = ControlMetrics::default();
         let snapshot = self.directory.path().join(snapshot);
@@ -339,36 +338,17 @@ use contract;
 contract! {
     fn a_later_schema_is_used_only_if_it_allows_this_release(site) {
         assert!(ControlStore::open_existing(&site.location).unwrap().is_none());
-        site.store().execute("INSERT INTO {schema_versions} VALUES (9, 8)");
-        site.store().execute("INSERT INTO {schema_versions} VALUES (10, 10)");
-        assert!(matches!(ControlStore::open(&site.location), Err(ControlError::Version(10))));
+        site.store().execute("INSERT INTO {schema_versions} VALUES (10, 9)");
+        site.store().execute("INSERT INTO {schema_versions} VALUES (11, 11)");
+        assert!(matches!(ControlStore::open(&site.location), Err(ControlError::Version(11))));
     }
 
-    fn a_store_of_version_1_is_upgraded(site) {
-        let token = site.start().create_tenant("acme");
+    fn an_older_schema_is_neither_used_nor_changed(site) {
         let store = site.store();
-        identity::remove_id(&store);
-        for sql in ["DROP TABLE {sessions}", "DROP TABLE {plugins}", "DROP TABLE {plugin_parts}", "ALTER TABLE {head} DROP COLUMN plugins", "DELETE FROM {schema_versions} WHERE version > 1"] {
-            store.execute(sql);
-        }
-        let inspected = ControlStore::open_existing(&site.location).unwrap().unwrap();
-        assert_eq!((inspected.tenant_names().unwrap(), inspected.plugins().unwrap().len()), (vec!["acme".into()], 0));
+        store.execute("UPDATE {schema_versions} SET version = 8, works_from = 1");
+        assert!(matches!(ControlStore::open(&site.location), Err(ControlError::Outdated(8))));
+        assert!(matches!(ControlStore::open_existing(&site.location), Err(ControlError::Outdated(8))));
         assert_eq!(store.execute("SELECT version FROM {schema_versions}").len(), 1);
-
-        // The first snapshot has an id, which that of an earlier release would not.
-        let process = site.start_with("upgraded", &[KEY]);
-        process.expect(&token, "PUT tenants/acme/sources/gh", &source("a"), 201);
-        assert_eq!(process.send(ADMIN_TOKEN, "PUT plugins/x", &[], "1").status, 201);
-        assert_eq!(store.execute("SELECT version FROM {schema_versions} WHERE works_from = 1").len(), 8);
-    }
-
-    fn a_store_of_version_2_is_upgraded(site) {
-        let token = site.start().create_tenant("acme");
-        identity::remove_id(&site.store());
-        for sql in ["DROP TABLE {sessions}", "DELETE FROM {schema_versions} WHERE version = 3"] {
-            ControlStore::open_existing(&site.location).unwrap().unwrap().execute(sql);
-        }
-        site.start_with("upgraded", &[KEY]).expect(&token, "POST tenants/acme/portal-links", &json!({}), 201);
     }
 }
 

@@ -92,15 +92,9 @@ pub trait Broker: Send + Sync + 'static {
         async { None }
     }
 
-    /// Returns the age at which the queue deletes a message, or `None` if it is unknown or unlimited. The engine calls this
-    /// method often while events wait, so the result should be cached.
-    fn retention_period(&self) -> impl Future<Output = Option<Duration>> + Send {
-        async { None }
-    }
-
     /// Asks the queue for its retention period. Returns zero if the queue reports none.
     fn query_retention(&self) -> impl Future<Output = Result<Duration, BrokerError>> + Send {
-        async { Ok(self.retention_period().await.unwrap_or_default()) }
+        async { Ok(Duration::ZERO) }
     }
 
     /// Makes pulls in progress return promptly, if the queue can do that, and returns whether it can. The engine calls

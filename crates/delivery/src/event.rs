@@ -36,8 +36,8 @@ impl Event {
             .retain(|(name, _)| name != hookgate_interfaces::payloads::KEPT_ATTRIBUTE);
         let idempotency_key = match Received::read_unresolved(&message) {
             Ok(received) => received.effect().into_owned(),
-            // The gateway did not write this message. It will be parked and identified by its deduplication id.
-            Err(_) => message.deduplication_id.clone(),
+            // The gateway did not write this message, so it will be parked. Its deduplication id is unique only within its key.
+            Err(_) => format!("{}/{}", message.group_id, message.deduplication_id),
         };
         let epoch = queue_epoch(&message);
         let mut event = Self {

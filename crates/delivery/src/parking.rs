@@ -1,16 +1,8 @@
-//! The interface to the parking store. The store holds the events of parked keys in order, and records which
-//! destinations have already received an unfinished event.
+//! The interface to the parking store. The store holds each destination's [`backlog`], and records which destinations have
+//! already received an unfinished event.
 //!
-//! An ordering key is parked when one of its events fails permanently. Every later event of the key is stored durably
-//! after the failed event before its message is deleted. A key is unparked in the same transaction that removes its
-//! last event, so a new event cannot be stranded in between.
-//!
-//! If an event is removed before the deletion of its message is confirmed, the event is recorded as finished, because
-//! the queue may redeliver the message.
-//!
-//! The built-in stores also hold each destination's backlog, in which a key can be parked for that destination alone.
-//! [`Parking::key`], [`Parking::keys`], [`Parking::events`] and [`Parking::change`] include such keys. The other methods
-//! concern only keys that are parked for all destinations.
+//! An ordering key is parked at a destination when one of its events fails permanently there. A key whose event has no
+//! destination is parked in its tenant's [held backlog](backlog::held), which stands for all of them.
 
 pub mod backlog;
 pub mod built_in;
@@ -29,19 +21,16 @@ pub mod usage;
 pub mod view;
 
 use std::future::Future;
+use std::sync::Arc;
 use std::time::Duration;
 
-pub use backlog::store::BacklogHandle;
+use backlog::store::BacklogStore;
 use change::{Audit, Change};
 pub use error::ParkingError;
 use hookgate_mask::MaskedText;
 use serde::{Deserialize, Deserializer, Serialize};
 
 use crate::event::Event;
-
-/// A marker in the list of completed destinations. It means that the event needs no further delivery, regardless of the
-/// routes.
-pub const FINISHED: &str = "*";
 
 /// Appended to an event's sequence number for as long as a different event occupies that position. A queue that was
 /// recreated reuses sequence numbers.
@@ -64,7 +53,7 @@ pub fn split_body(stored: &[u8]) -> Result<(&[u8], &str), ParkingError> {
     ))
 }
 
-/// Reads a stored error. Releases up to 0.3.0 did not mask the credentials in the URLs that it may quote.
+/// Reads a stored error, and masks the credentials in any URL that it quotes.
 fn masked<'de, D: Deserializer<'de>>(stored: D) -> Result<String, D::Error> {
     Ok(MaskedText::new(&String::deserialize(stored)?).into())
 }
@@ -100,7 +89,7 @@ impl FailureRecord {
     }
 }
 
-/// An event in the parking store.
+/// A parked event, as the commands show it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ParkedEvent {
     /// The complete event, including its body.
@@ -112,22 +101,9 @@ pub struct ParkedEvent {
     /// The names of the destinations that have already received the event.
     #[serde(default)]
     pub done: Vec<String>,
-    /// Whether the deletion of the event's message is confirmed. Until then, the queue may redeliver the message.
+    /// Always true, and part of the output of `parked show`.
     #[serde(default)]
     pub acknowledged: bool,
-}
-
-impl ParkedEvent {
-    /// Returns the record of an event that has not failed, and whose message has not been deleted yet.
-    pub fn waiting(event: Event, done: Vec<String>, now: u64) -> Self {
-        Self {
-            event,
-            parked_at: now,
-            failed: None,
-            done,
-            acknowledged: false,
-        }
-    }
 }
 
 /// The state of a parked key.
@@ -150,7 +126,7 @@ impl KeyState {
     }
 }
 
-/// The record of a parked ordering key.
+/// The state of an ordering key, combined over the backlogs in which it is parked.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Key {
     /// Whether the key is waiting or is being retried.
@@ -191,10 +167,10 @@ impl ParkedTotals {
     }
 }
 
-/// A durable store for parked events and delivery progress.
+/// A durable store for backlogs, parked events and delivery progress.
 ///
-/// In the methods, `group` is an ordering key ([`Event::group`]), `idempotency_key` identifies an event
-/// ([`Event::idempotency_key`]), and `now` is the time in milliseconds since the Unix epoch.
+/// In the methods, `group` is an ordering key ([`Event::group`]), and `idempotency_key` identifies an event
+/// ([`Event::idempotency_key`]).
 ///
 /// # Cancel safety
 ///
@@ -205,23 +181,7 @@ impl ParkedTotals {
 ///
 /// The store does not deliver events or decide which events to park; the engine does. Parked events never expire.
 pub trait Parking: Send + Sync + 'static {
-    /// Stores a failed event and parks its key. If the event is already stored, for example because a dead letter was
-    /// redelivered, neither the event nor a retry in progress is changed.
-    fn park(
-        &self,
-        parked: &ParkedEvent,
-        now: u64,
-    ) -> impl Future<Output = Result<(), ParkingError>> + Send;
-
-    /// If the event's key is parked, stores the event after the key's other events and returns `true`. Otherwise
-    /// returns `false`. An event that is already stored, for example before a crash, is not stored again.
-    fn follow(
-        &self,
-        event: &Event,
-        now: u64,
-    ) -> impl Future<Output = Result<bool, ParkingError>> + Send;
-
-    /// Returns a key's record, or `None` if the key is not parked.
+    /// Returns a key's state, or `None` if the key is not parked.
     fn key(&self, group: &str) -> impl Future<Output = Result<Option<Key>, ParkingError>> + Send;
 
     /// Returns up to `limit` parked keys whose names sort after `after`, in name order. A shorter page is the last
@@ -240,32 +200,6 @@ pub trait Parking: Send + Sync + 'static {
         after: Option<&str>,
         limit: usize,
     ) -> impl Future<Output = Result<Vec<ParkedEvent>, ParkingError>> + Send;
-
-    /// Acquires or renews this worker's lease on a key that is marked for retry. The lease lasts for [`LEASE_DURATION`]. Returns
-    /// `None` if the key is no longer marked for retry or another worker holds the lease.
-    fn take(
-        &self,
-        group: &str,
-        now: u64,
-    ) -> impl Future<Output = Result<Option<Key>, ParkingError>> + Send;
-
-    /// Removes an event that was delivered or dropped. Returns whether the key is now unparked.
-    fn finish(
-        &self,
-        group: &str,
-        sequence: &str,
-    ) -> impl Future<Output = Result<bool, ParkingError>> + Send;
-
-    /// Records that a parked event's message has been deleted, so the queue will not redeliver it.
-    fn acknowledged(&self, event: &Event) -> impl Future<Output = Result<(), ParkingError>> + Send;
-
-    /// Records that a parked event failed again, and stops the retry of its key. An event that was dropped in the
-    /// meantime is not restored. If an earlier event has been stored in the meantime, the key's state is not changed,
-    /// so that the retry continues with that event.
-    fn fail_again(
-        &self,
-        parked: &ParkedEvent,
-    ) -> impl Future<Output = Result<(), ParkingError>> + Send;
 
     /// Returns the names of the destinations that have already received an event.
     fn done(
@@ -293,17 +227,8 @@ pub trait Parking: Send + Sync + 'static {
     /// Returns up to `limit` audit records, newest first.
     fn audit(&self, limit: usize) -> impl Future<Output = Result<Vec<Audit>, ParkingError>> + Send;
 
-    /// Returns the store's backlog, which only the built-in stores have. Without one, events wait for their destinations
-    /// in memory, and a failure parks the key for all destinations. Implement this method only to forward it to another
-    /// store.
-    fn backlog(&self) -> Option<BacklogHandle> {
-        None
-    }
-}
-
-/// Returns whether a progress record contains [`FINISHED`].
-pub fn is_finished(done: &[String]) -> bool {
-    done.iter().any(|done| done == FINISHED)
+    /// Returns the store through the backlog's interface.
+    fn backlog(&self) -> Arc<dyn BacklogStore>;
 }
 
 /// Returns a key's first parked event, if there is one.
@@ -314,12 +239,8 @@ pub async fn first(
     Ok(parking.events(group, None, 1).await?.pop())
 }
 
-/// The duration of a worker's lease on a key that it is retrying. The lease expires unless the worker renews it.
+/// The duration of a worker's lease on a key. The lease expires unless the worker renews it.
 pub const LEASE_DURATION: Duration = Duration::from_secs(15);
-
-/// A lease that ends more than this many milliseconds from now was granted before the clock was set back, and counts as
-/// expired. The margin over [`LEASE_DURATION`] allows for clock skew and slow requests.
-pub const MAX_LEASE_AHEAD: u64 = 60_000;
 
 /// Returns [`LEASE_DURATION`], unless a test has shortened it.
 pub fn lease_duration() -> Duration {
@@ -331,7 +252,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_error_of_an_earlier_release_is_masked_when_it_is_read() {
+    fn a_stored_error_is_masked_when_it_is_read() {
         let stored_json = r#"{"error":"item 2 of 3: 400 from https://me:hush@app.test/?token=hush",
             "destination":"app","attempts":1,"first_at":1,"last_at":1}"#;
         let record: FailureRecord = serde_json::from_str(stored_json).unwrap();

@@ -22,7 +22,7 @@ use crate::parking::backlog::record::SavedRetries;
 const MAX_AGE_PREFIX: &str = "still failing after ";
 
 /// The start of the error of an event that was parked because the queue would soon have deleted it.
-pub const RETENTION_PREFIX: &str = "not delivered before the end of the queue's retention period: ";
+const RETENTION_PREFIX: &str = "not delivered before the end of the queue's retention period: ";
 
 /// The next step after a failed attempt.
 #[derive(Debug, PartialEq, Eq)]
@@ -237,6 +237,23 @@ impl Retries {
 pub fn expiry_message(destination: &Destination<impl Deliver>, error: &str) -> String {
     let max_age = humantime::format_duration(destination.call.max_age().unwrap_or_default());
     format!("{MAX_AGE_PREFIX}{max_age} (`retry.max_age`): {error}")
+}
+
+impl SavedRetries {
+    /// Returns the state of an event of which only the age is known, in milliseconds. `paused` is as in [`Retries::save`].
+    pub fn from_age(age: u64, paused: u64) -> Self {
+        let now = wall_ms();
+        Self {
+            counted: 0,
+            failures: 0,
+            breaker: 0,
+            deliveries: 0,
+            failed_at: now,
+            saved_at: now,
+            age,
+            paused,
+        }
+    }
 }
 
 impl FailureRecord {

@@ -16,11 +16,13 @@ use http::StatusCode;
 
 use crate::event::Event;
 use crate::outcome::{Counting, FailedAttempt, Failure, FailureCause};
+use crate::parking::backlog::Backlog;
+use crate::parking::backlog::held::HeldEvent;
 use crate::parking::backlog::key::{AddReason, NewEntry};
-use crate::parking::backlog::record::{BacklogEntry, EntryRoute};
+use crate::parking::backlog::record::{BacklogEntry, EntryRoute, KeyRecord};
 use crate::parking::backlog::route_check::RouteCheck;
 use crate::parking::command::{Command, CommandKind, KeyFilter, Report};
-use crate::parking::{FailureRecord, ParkedEvent, ParkedTotals, Parking};
+use crate::parking::{FailureRecord, ParkedTotals, Parking, ParkingError};
 
 /// The time at which sample events are parked and commands run.
 pub const NOON: u64 = 1_700_000_000_000;
@@ -78,6 +80,7 @@ impl NewEntry {
                 route,
                 moved_from: None,
                 failed: None,
+                is_parked_for_all: false,
             },
             is_guarded: false,
             check: RouteCheck::default(),
@@ -110,21 +113,41 @@ pub fn numbered(id: &str, sequence: &str, in_queue: u64) -> Event {
     event
 }
 
-/// Returns the record of an event that the destination `orders` has rejected once.
-pub fn failed(event: Event) -> ParkedEvent {
-    ParkedEvent {
-        event,
-        parked_at: NOON,
-        failed: Some(FailureRecord {
-            error: "404 Not Found".into(),
-            destination: "orders".into(),
-            attempts: 1,
-            first_at: NOON,
-            last_at: NOON,
-        }),
-        done: vec![],
-        acknowledged: false,
+/// Returns the failure of an event that the destination `orders` has rejected once.
+pub fn rejection() -> FailureRecord {
+    FailureRecord {
+        error: "404 Not Found".into(),
+        destination: "orders".into(),
+        attempts: 1,
+        first_at: NOON,
+        last_at: NOON,
     }
+}
+
+/// Adds an event to the held backlog at the time `now`. With `failed`, the event parks its key.
+pub async fn try_hold(
+    parking: &impl Parking,
+    event: Event,
+    failed: Option<FailureRecord>,
+    now: u64,
+) -> Result<(), ParkingError> {
+    let backlog = Backlog::new(parking.backlog());
+    let records = backlog.store.records(event.group()).await?;
+    let mut held = HeldEvent::new(event, &records, &[], failed);
+    held.new.entry.added_at = now;
+    let mut key = backlog.key(held.id, held.record);
+    let set_time = |record: &mut KeyRecord| record.parked_at = record.parked_at.min(now);
+    key.add_and_edit(&mut held.new, None, set_time).await
+}
+
+/// Parks an event for all destinations, after a [`rejection`].
+pub async fn park_for_all(parking: &impl Parking, event: Event) {
+    (try_hold(parking, event, Some(rejection()), NOON).await).unwrap();
+}
+
+/// Adds an event behind those that are parked for all destinations.
+pub async fn follow(parking: &impl Parking, event: Event) {
+    try_hold(parking, event, None, NOON).await.unwrap();
 }
 
 /// Returns a command for one key, or for all keys.
@@ -163,8 +186,8 @@ pub async fn amount(parking: &impl Parking) -> ParkedTotals {
 /// Parks a key with the given number of events, numbered from 0.
 pub async fn fill(parking: &impl Parking, group: &str, events: u64) {
     let event = |n| sample(group, &format!("{group}{n}"), n);
-    parking.park(&failed(event(0)), NOON).await.unwrap();
+    park_for_all(parking, event(0)).await;
     for n in 1..events {
-        assert!(parking.follow(&event(n), NOON).await.unwrap());
+        follow(parking, event(n)).await;
     }
 }

@@ -17,9 +17,7 @@ use hookgate_delivery::guard;
 use hookgate_delivery::outcome::{FailedAttempt, Failure, ResponseCapture};
 use hookgate_delivery::processed::Processed;
 use hookgate_message::{Context, Received};
-use hookgate_postgres::{
-    Database, DatabaseSettings, RequiredVersion, STATEMENT_TIMEOUT, with_timeout,
-};
+use hookgate_postgres::{Database, DatabaseSettings, STATEMENT_TIMEOUT, with_timeout};
 use inbox::BatchedInbox;
 use tokio_postgres::types::{ToSql, Type};
 
@@ -64,7 +62,7 @@ impl Postgres {
         let concurrency = settings
             .max_concurrent
             .min(settings.database.max_connections);
-        let database = connection_pool(settings.database, settings.first_sequence);
+        let database = Database::new(settings.database);
         let guard = settings.first_sequence.map_or(String::new(), |first| {
             format!("WHERE {{schema}}.take_sequence($1, event.key, $14, {first})")
         });
@@ -205,14 +203,6 @@ impl Deliver for Postgres {
 
     fn guards_sequence(&self) -> bool {
         self.guards_sequence
-    }
-}
-
-/// Creates a destination's connection pool. Schema version 2 is required only if `first_sequence` is set.
-pub(crate) fn connection_pool(settings: DatabaseSettings, first_sequence: Option<u32>) -> Database {
-    match first_sequence {
-        Some(_) => Database::with_required_version(settings, RequiredVersion::Outbox),
-        None => Database::new(settings),
     }
 }
 

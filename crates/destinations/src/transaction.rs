@@ -21,7 +21,6 @@ use tokio_postgres::types::Type;
 use tokio_postgres::{Client, Transaction};
 
 use crate::handler::Webhook;
-use crate::postgres::connection_pool;
 
 /// The future that a transactional handler returns. Create it with `Box::pin(async move { … })`.
 pub type Handling<'a> = BoxFuture<'a, Result<(), Failure>>;
@@ -52,7 +51,7 @@ where
         handle: H,
     ) -> Self {
         let pace = Pace::new(database.max_connections, 0);
-        let database = connection_pool(database, first_sequence);
+        let database = Database::new(database);
         // Let the server abort the transaction of a frozen or disconnected worker. Otherwise its locks would be held
         // for hours.
         let first = format!(

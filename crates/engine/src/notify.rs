@@ -118,14 +118,14 @@ impl<'a, D: Deliver, P: Parking> Notifier<'a, D, P> {
     pub async fn poll(&mut self) {
         let BacklogWorker { work, runtime } = self.worker;
         let routing = work.routing.load_full();
-        if !(work.is_backlog_enabled() && routing.has_subscribers()) {
+        if !routing.has_subscribers() {
             self.polled_at = u64::MAX;
             return work.telemetry.notifications.with_parked(VecDeque::clear);
         }
         let poll_future = Box::pin(async {
             self.adjust_to_clock_change(&routing).await?;
             self.open_incidents(&routing).await?;
-            self.advance_incidents(&routing).await?;
+            Box::pin(self.advance_incidents(&routing)).await?;
             self.report_parked_keys(&routing).await
         });
         if let Some(Err(error)) = runtime.grace_expired.run_until_cancelled(poll_future).await

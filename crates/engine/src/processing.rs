@@ -8,10 +8,10 @@
 //! | Module | Responsibility |
 //! |---|---|
 //! | `pipeline` | The steps of an event from the queue. Start here |
-//! | [`backlog`], `without_backlog` | The two modes of delivery |
+//! | [`backlog`] | Passes an event to its destinations, and delivers the events that have to wait |
+//! | `owed` | Reads the destinations of an event that was routed before it was received |
 //! | `attempts`, [`items`] | The attempts at one destination, and the requests of one attempt |
 //! | `fair_budget`, `shared_message` | The shares of memory and slots, and the one copy of each body |
-//! | `parked`, `unpark` | Keys that are parked for all destinations, and their retries |
 //! | [`live_routing`], `store`, [`large`] | Access to the routing, the parking store and the payload store |
 
 mod attempts;
@@ -20,7 +20,7 @@ pub(crate) mod fair_budget;
 pub mod items;
 pub mod large;
 pub mod live_routing;
-pub(crate) mod parked;
+pub(crate) mod owed;
 pub(crate) mod pipeline;
 pub(crate) mod queue_switches;
 pub(crate) mod rate;
@@ -29,8 +29,6 @@ mod shared_message;
 mod store;
 #[cfg(test)]
 pub(crate) mod testing;
-pub(crate) mod unpark;
-pub(crate) mod without_backlog;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -62,11 +60,6 @@ pub trait WorkLease: Sync {
     /// Returns whether the lease is valid right now.
     fn is_valid(&self) -> impl Future<Output = bool> + Send;
 
-    /// Returns the age at which the event is deleted even though it is leased, if there is one.
-    fn retention(&self) -> impl Future<Output = Option<Duration>> + Send {
-        async { None }
-    }
-
     /// Completes when the event should wait in the backlog instead. It is polled only between attempts.
     fn deferred(&self, _waiting: Waiting<'_>) -> impl Future<Output = ()> + Send {
         std::future::pending()
@@ -90,8 +83,8 @@ pub struct Processor<D, P> {
     pub routing: LiveRouting<D>,
     /// The parking store.
     pub parking: Arc<P>,
-    /// `None` if the parking store has no backlog.
-    pub backlog: Option<Arc<BacklogRuntime>>,
+    /// The backlogs in the parking store.
+    pub backlog: Arc<BacklogRuntime>,
     /// The bodies of large events.
     pub large: LargeBodies,
     /// This worker's parts of the destinations' rate limits.
@@ -120,7 +113,7 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
         Self {
             rates,
             routing: LiveRouting::new(routing),
-            backlog: BacklogRuntime::of(&*parking, limits),
+            backlog: BacklogRuntime::new(parking.backlog(), limits),
             parking,
             large: LargeBodies::default(),
             sent_batches: items::SentBatches::default(),
@@ -139,7 +132,7 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
     fn store(&self) -> StoreAccess<'_, P> {
         StoreAccess {
             parking: &self.parking,
-            backlog: self.backlog.as_ref().map(|runtime| &runtime.backlog),
+            backlog: &self.backlog.backlog,
             large: &self.large,
             telemetry: &self.telemetry,
         }
@@ -154,20 +147,11 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
         }
     }
 
-    /// Returns the worker's backlog, if its store has one.
-    pub(crate) fn backlog_worker(self: &Arc<Self>) -> Option<BacklogWorker<D, P>> {
-        let runtime = Arc::clone(self.backlog.as_ref()?);
-        Some(BacklogWorker {
+    pub(crate) fn backlog_worker(self: &Arc<Self>) -> BacklogWorker<D, P> {
+        BacklogWorker {
             work: Arc::clone(self),
-            runtime,
-        })
-    }
-
-    /// Returns whether events may be added to backlogs.
-    pub fn is_backlog_enabled(&self) -> bool {
-        self.backlog
-            .as_ref()
-            .is_some_and(|runtime| runtime.backlog.is_enabled())
+            runtime: Arc::clone(&self.backlog),
+        }
     }
 
     /// Returns the copies of large bodies, if there is a payload store.
@@ -177,9 +161,8 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
 
     /// Sets whether the destinations' rate limits apply to all workers together. That needs a shared parking store.
     pub fn share_rates(&self, is_shared: bool) {
-        let store = self.backlog.as_ref().map(|runtime| &runtime.backlog.store);
-        self.rates
-            .set_enabled(is_shared && store.is_some_and(|store| store.is_shared()));
+        let store = &self.backlog.backlog.store;
+        self.rates.set_enabled(is_shared && store.is_shared());
     }
 
     /// Applies `routing`. Calls must not overlap.
@@ -225,9 +208,8 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
 
     /// Replaces or removes one tenant of the management API. Calls must overlap neither each other nor reloads.
     pub fn replace_tenant(&self, name: &str, tenant: Option<TenantRouting<D>>) {
-        if let Some(backlog) = &self.backlog {
-            backlog.record_tenant_hold(name, is_held(tenant.as_ref()));
-        }
+        self.backlog
+            .record_tenant_hold(name, is_held(tenant.as_ref()));
         for (name, active) in tenant.iter().flat_map(|tenant| &tenant.destinations) {
             active.share_rates(name, &self.rates);
         }
@@ -255,16 +237,12 @@ pub enum WorkError {
     Parking(#[from] ParkingError),
 }
 
-/// The result of processing an event. In every case, the event's message may be deleted.
+/// The result of processing an event. Each of its destinations has received it, or has it in its backlog, so its message may be
+/// deleted.
 #[derive(Debug, PartialEq, Eq)]
-pub enum WorkOutcome {
-    /// Each of the event's destinations has received it, or has it in its backlog.
-    Done {
-        /// The names of the destinations. Empty if the matching routes drop the event.
-        at: Vec<String>,
-        /// Whether the parking store has a progress record for the event.
-        is_noted: bool,
-    },
-    /// The event was parked for all destinations.
-    Parked,
+pub struct WorkOutcome {
+    /// The names of the destinations, or that of the held backlog. Empty if the matching routes drop the event.
+    pub at: Vec<String>,
+    /// Whether the parking store has a progress record for the event.
+    pub is_noted: bool,
 }

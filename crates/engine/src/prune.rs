@@ -73,26 +73,24 @@ impl<B: Broker, D: Deliver, P: Parking> Pruner<'_, B, D, P> {
 
     async fn parking_age(&self) -> Result<Duration, ParkingError> {
         let parked = ParkedView::new(&*self.work.parking, ParkedScope::Everything);
-        let mut oldest = parked.survey(|_, _| async {}).await?.oldest;
-        if let Some(runtime) = &self.work.backlog {
-            let store = &runtime.backlog.store;
-            let destinations_with_backlog: BTreeSet<_> = store
-                .overview()
-                .await?
-                .totals
-                .into_keys()
-                .map(|(name, _)| name)
-                .collect();
-            for table in self
-                .processed_tables()
-                .iter()
-                .filter(|table| destinations_with_backlog.contains(&table.destination))
-            {
-                oldest = oldest
-                    .into_iter()
-                    .chain(store.oldest(&table.destination).await?)
-                    .min();
-            }
+        let mut oldest = parked.survey(|_| async {}).await?.oldest;
+        let store = &self.work.backlog.backlog.store;
+        let destinations_with_backlog: BTreeSet<_> = store
+            .overview()
+            .await?
+            .totals
+            .into_keys()
+            .map(|(name, _)| name)
+            .collect();
+        for table in self
+            .processed_tables()
+            .iter()
+            .filter(|table| destinations_with_backlog.contains(&table.destination))
+        {
+            oldest = oldest
+                .into_iter()
+                .chain(store.oldest(&table.destination).await?)
+                .min();
         }
         let age = oldest.map_or(0, |since| wall_ms().saturating_sub(since));
         Ok(Duration::from_secs(age / 1_000))

@@ -20,7 +20,7 @@ use std::time::Duration;
 
 use budget::{InFlightBudget, InFlightEvent};
 use deletion_delay::DeletionDelay;
-use futures_util::future::{BoxFuture, OptionFuture, join_all};
+use futures_util::future::{BoxFuture, join_all};
 use heartbeats::Heartbeats;
 use hookgate_delivery::broker::{Broker, Pulled, RETRY_DELAY, Receipt};
 use hookgate_delivery::destination::Deliver;
@@ -106,12 +106,7 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
             dead,
             receives: ReceiveLog::new(None, Arc::clone(&budget)),
             budget,
-            grace_expired: work
-                .backlog
-                .as_ref()
-                .map_or_else(CancellationToken::new, |runtime| {
-                    runtime.grace_expired.clone()
-                }),
+            grace_expired: work.backlog.grace_expired.clone(),
             work,
             limits,
         })
@@ -168,37 +163,27 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
             .run_until_cancelled(self.retry_parked_keys());
         let backlog = self.work.backlog_worker();
         let monitor = async {
-            if let Some(backlog) = &backlog {
-                let engines: Vec<_> = std::iter::once(self).chain(others).collect();
-                let receive_logs: Vec<_> = engines.iter().map(|engine| &engine.receives).collect();
-                let store = &*backlog.runtime.backlog.store;
-                let moves = MoveWatcher::new(&self.work.routing, store, &self.limits);
-                let rates = Arc::clone(&self.work.rates);
-                let mut reports = ReportExchange::new(rates, ProcessGroup::Workers);
-                let share_rates = reports.run(store, |status| {
-                    self.work.telemetry.record_rate_sharing(status);
-                });
-                let background_tasks = async {
-                    tokio::join!(backlog.monitor(), moves.run(&receive_logs), share_rates)
-                };
-                stop.run_until_cancelled(Box::pin(background_tasks)).await;
-                reports.leave(store).await;
-            }
+            let engines: Vec<_> = std::iter::once(self).chain(others).collect();
+            let receive_logs: Vec<_> = engines.iter().map(|engine| &engine.receives).collect();
+            let store = &*backlog.runtime.backlog.store;
+            let moves = MoveWatcher::new(&self.work.routing, store, &self.limits);
+            let rates = Arc::clone(&self.work.rates);
+            let mut reports = ReportExchange::new(rates, ProcessGroup::Workers);
+            let share_rates = reports.run(store, |status| {
+                self.work.telemetry.record_rate_sharing(status);
+            });
+            let background_tasks =
+                async { tokio::join!(backlog.monitor(), moves.run(&receive_logs), share_rates) };
+            stop.run_until_cancelled(Box::pin(background_tasks)).await;
+            reports.leave(store).await;
         };
         let mut all_tasks = Box::pin(async {
-            let mut notifier = backlog.as_ref().map(Notifier::new);
-            tokio::join!(
-                consumers,
-                retry_loop,
-                monitor,
-                OptionFuture::from(notifier.as_mut().map(Notifier::run))
-            );
-            OptionFuture::from(notifier.as_mut().map(Notifier::poll)).await;
-            if let Some(backlog) = &backlog {
-                backlog.runtime.join().await;
-            }
+            let mut notifier = Notifier::new(&backlog);
+            tokio::join!(consumers, retry_loop, monitor, notifier.run());
+            notifier.poll().await;
+            backlog.runtime.join().await;
         });
-        let _abort = self.work.backlog.as_deref().map(AbortTasks);
+        let _abort = AbortTasks(&self.work.backlog);
         let too_late = async {
             stop.cancelled().await;
             sleep(self.limits.drain).await;
@@ -381,9 +366,9 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
                 // Passing the future by value would store it three times.
                 let processing = pin!(async move {
                     work.telemetry.history.event(event);
-                    let last_receive = self.last_receive_failure(event).await;
+                    let is_last_receive = self.is_last_receive(event).await;
                     let delivery = Delivery { work, event, lease };
-                    delivery.run(last_receive, pending).await
+                    delivery.run(is_last_receive, pending).await
                 });
                 self.grace_expired.run_until_cancelled(processing).await
             } else {

@@ -497,12 +497,6 @@ impl<D: Deliver> Routing<D> {
         self.destinations.len() > 1 || !self.tenants.is_empty()
     }
 
-    /// Returns `retry.max_age`, if any destination has that limit.
-    pub fn max_age(&self) -> Option<Duration> {
-        self.iter()
-            .find_map(|(_, to)| to.destination.call.max_age())
-    }
-
     /// Returns each destination whose secrets cannot be used, unless that is already so in `before`.
     pub fn newly_unavailable(&self, before: Option<&Self>) -> Vec<(&str, &Declaration)> {
         let has_error = |active: &ActiveDestination<D>| active.declaration.error.is_some();

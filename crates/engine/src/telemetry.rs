@@ -275,7 +275,7 @@ impl Telemetry {
     }
 
     /// Counts a failed call to the parking store. Returns a permit if a log line of this kind is due.
-    pub(crate) fn parking_error_permit(&self, kind: &'static str) -> Option<LogPermit> {
+    pub fn parking_error_permit(&self, kind: &'static str) -> Option<LogPermit> {
         self.parking_failed();
         self.parking_outage.failed(kind)
     }
@@ -386,9 +386,6 @@ impl Telemetry {
         now: u64,
     ) {
         let metrics = &self.metrics;
-        metrics
-            .backlog_enabled
-            .set(snapshot.settings.is_enabled.into());
         for name in before.sizes.keys() {
             if !snapshot.sizes.contains_key(name) {
                 self.remove_backlog(&DestinationLabels::new(name));

@@ -19,7 +19,12 @@ use uuid::Uuid;
 
 use crate::error::Result;
 
-const CATALOG_TABLES: [&str; 10] = [
+const CATALOG_TABLES: [&str; 15] = [
+    "cutoffs",
+    "maintenance",
+    "owners",
+    "partition_usage",
+    "tenant_usage",
     "counts",
     "health",
     "schema_versions",

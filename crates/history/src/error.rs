@@ -35,12 +35,12 @@ pub enum HistoryError {
         /// The schema version of this release.
         supported: i64,
     },
-    /// Only processes of an earlier release have used the store.
+    /// The store has this older schema version.
     #[error(
-        "the history has an earlier schema version, which has no replay jobs\n\
-         hint: the gateway or the worker of this release upgrades it when it starts"
+        "the history has schema version {0}, and needs a migration\n\
+         hint: run `hookgate migrate` if it is in PostgreSQL; otherwise `hookgate serve` migrates it when it starts"
     )]
-    NotUpgraded,
+    Outdated(i64),
     /// A reload has removed `[history]`.
     #[error("the history is off")]
     Off,

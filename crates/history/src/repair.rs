@@ -13,14 +13,13 @@ use rusqlite::{Connection, params_from_iter};
 use crate::database::sqlite::{CATALOG_FILE, NEW_FILE_PRAGMAS, file_name, translate};
 use crate::database::{Scope, parameter_list};
 use crate::error::{HistoryError, Result};
+use crate::store::{CATALOG_SCHEMA, SCHEMA_VERSION};
 use crate::{HistoryStore, Location, key};
 use rows::TableShape;
 
 const TIMEOUT: Duration = Duration::from_secs(10);
-const FIRST_CATALOG_SCHEMA: &str = include_str!("store/catalog.sql");
-const REPLAYS_SCHEMA: &str = include_str!("store/replays.sql");
+const ESSENTIAL_SCHEMA: &str = include_str!("store/catalog.sql");
 const PARTITION_SCHEMA: &str = include_str!("store/partition.sql");
-const ACTIVITY_SCHEMA: &str = include_str!("store/activity.sql");
 
 fn partition_id(name: &str) -> Option<i64> {
     name.strip_suffix(".sqlite")?.parse().ok()
@@ -102,7 +101,7 @@ fn find_damage_in(directory: &Path, scope: Scope) -> Result<Option<String>> {
     let expected = Connection::open_in_memory()?;
     expected.execute_batch(&translate(
         if scope == Scope::Catalog {
-            FIRST_CATALOG_SCHEMA
+            ESSENTIAL_SCHEMA
         } else {
             PARTITION_SCHEMA
         },
@@ -168,12 +167,13 @@ pub fn find_damage(directory: &Path, time_limit: Option<Duration>) -> Result<Opt
 /// Writes a new catalog, and a replacement for each damaged or missing partition, to the directory `to`. Adds a line to
 /// `report` for each loss, and records it as a gap.
 pub fn salvage(from: &Path, to: &Path, report: &mut Vec<String>) -> Result<()> {
-    let schema = format!(
-        "{FIRST_CATALOG_SCHEMA}{REPLAYS_SCHEMA}{ACTIVITY_SCHEMA}DELETE FROM schema_versions"
-    );
+    let schema = format!("{CATALOG_SCHEMA}DELETE FROM schema_versions");
     let (catalog, _) = copy_file(from, to, Scope::Catalog, &schema, report)?;
-    // The copy has the tables of version 2 in any case. Later versions read all that this one does.
-    catalog.execute_batch("INSERT OR IGNORE INTO schema_versions VALUES (1, 1), (2, 1)")?;
+    // The copy keeps the version of the original, whose rows may have yet to be migrated.
+    catalog.execute(
+        "INSERT INTO schema_versions SELECT ?1, ?1 WHERE NOT EXISTS (SELECT 1 FROM schema_versions WHERE version > 0)",
+        [SCHEMA_VERSION],
+    )?;
     let mut ids: Vec<_> = partitions(&catalog)?
         .into_iter()
         .map(|(id, _)| id)
@@ -240,7 +240,7 @@ fn copy_file(
     let mut lost_rows = 0;
     if let Some(original) = open_damaged(&from.join(&name)) {
         for table in TableShape::list_tables(&target_connection)? {
-            // The catalog gets some tables only when they are needed.
+            // A catalog that has yet to be migrated lacks some tables.
             if scope == Scope::Catalog
                 && matches!(original.table_exists(None, &*table.name), Ok(false))
             {

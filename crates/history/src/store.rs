@@ -27,18 +27,16 @@ use crate::error::{HistoryError, Result};
 use crate::settings::Location;
 use partitions::Partitions;
 
-/// The statements that create each version of the catalog from the one before.
-const MIGRATIONS: [&str; 4] = [
+/// The statements that create the catalog.
+pub(crate) const CATALOG_SCHEMA: &str = concat!(
     include_str!("store/catalog.sql"),
     include_str!("store/replays.sql"),
-    // Version 3 changes only the compression of payloads.
-    "INSERT INTO {schema_versions} VALUES (3, 3)",
-    // Version 4 adds the erased ranges of accounts.
-    "INSERT INTO {schema_versions} VALUES (4, 3)",
-];
+    include_str!("store/activity.sql"),
+    include_str!("store/usage.sql"),
+);
 
 /// The schema version of this release.
-const SCHEMA_VERSION: i64 = 4;
+pub(crate) const SCHEMA_VERSION: i64 = 5;
 
 /// The time that a call of a recorder may take.
 const RECORDER_TIMEOUT: Duration = Duration::from_secs(5);
@@ -50,8 +48,6 @@ const COMMAND_TIMEOUT: Duration = Duration::from_mins(2);
 /// After an error, open the store again.
 pub struct HistoryStore {
     database: Box<dyn Database>,
-    /// The schema version when the store was opened, or 0 if there was no catalog.
-    version: i64,
 }
 
 impl HistoryStore {
@@ -63,17 +59,17 @@ impl HistoryStore {
     /// Opens an existing store. `timeout` applies to each statement in PostgreSQL, and to each wait for SQLite's lock.
     pub fn open_with_timeout(location: &Location, timeout: Duration) -> Result<Self> {
         let mut store = Self::connect(location, false, timeout)?;
-        match store.read_version(Access::Read)? {
-            0 => Err(HistoryError::Missing(location.to_string())),
-            _ => Ok(store),
+        if store.has_catalog(Access::Read)? {
+            return Ok(store);
         }
+        Err(HistoryError::Missing(location.to_string()))
     }
 
-    /// Opens a store for recording, and creates or upgrades it if necessary.
+    /// Opens a store for recording, and creates it if necessary.
     pub fn create(location: &Location) -> Result<Self> {
         let mut store = Self::connect(location, true, RECORDER_TIMEOUT)?;
-        if store.read_version(Access::Read)? < SCHEMA_VERSION {
-            store.read_version(Access::Exclusive)?;
+        if !store.has_catalog(Access::Read)? {
+            store.has_catalog(Access::Exclusive)?;
         }
         Ok(store)
     }
@@ -81,35 +77,29 @@ impl HistoryStore {
     /// Like [`Self::create`], but returns `None` instead of creating a store.
     pub(crate) fn reopen(location: &Location) -> Result<Option<Self>> {
         let mut store = Self::connect(location, false, RECORDER_TIMEOUT)?;
-        match store.read_version(Access::Read)? {
-            0 => Ok(None),
-            SCHEMA_VERSION.. => Ok(Some(store)),
-            _ => Self::create(location).map(Some),
-        }
+        Ok(store.has_catalog(Access::Read)?.then_some(store))
     }
 
     /// Checks that a recorder could use the store, without creating it.
     pub fn check(location: &Location) -> Result<()> {
         let mut store = Self::connect(location, false, RECORDER_TIMEOUT)?;
         store.database.check_usable()?;
-        match store.read_version(Access::Read) {
-            Ok(0) | Err(HistoryError::Missing(_)) => Ok(()),
-            Ok(_) => store.database.check_space(),
+        match store.has_catalog(Access::Read) {
+            Ok(false) | Err(HistoryError::Missing(_)) => Ok(()),
+            Ok(true) => store.database.check_space(),
             Err(error) => Err(error),
         }
     }
 
     /// Marks the store as used with the parking store that has the random id `owner`. Returns whether the marker was absent.
-    ///
-    /// A marker is a negative schema version, which every release ignores. A new table would make `pg_restore --clean` of an
-    /// earlier dump fail.
     pub fn add_marker(&mut self, owner: &str) -> Result<bool> {
         let digits = owner.chars().filter_map(|digit| digit.to_digit(16));
         let marker = digits
             .take(15)
             .fold(-1_i64, |sum, digit| sum * 16 + i64::from(digit));
         // Naming the column makes this fail until `pg_restore` has created the primary key, which a duplicate would prevent.
-        let sql = "INSERT INTO {schema_versions} VALUES ($1, 0) ON CONFLICT (version) DO NOTHING RETURNING version";
+        let sql =
+            "INSERT INTO {owners} VALUES ($1) ON CONFLICT (marker) DO NOTHING RETURNING marker";
         self.database.begin(Access::Write)?;
         let inserted_rows = self.database.query(Scope::Catalog, sql, &[marker.into()])?;
         self.database.commit()?;
@@ -125,17 +115,15 @@ impl HistoryStore {
                 Box::new(Postgres::open(connect, schema, timeout)?)
             }
         };
-        Ok(Self {
-            database,
-            version: 0,
-        })
+        Ok(Self { database })
     }
 
-    /// Reads the schema version, and fails if this release cannot use it. Exclusive access applies the migrations.
-    fn read_version(&mut self, access: Access) -> Result<i64> {
+    /// Returns whether the catalog existed, and fails if this release cannot use it. Exclusive access creates it.
+    fn has_catalog(&mut self, access: Access) -> Result<bool> {
         let database = &mut *self.database;
         database.begin(access)?;
-        if database.has_table("schema_versions")? {
+        let exists = database.has_table("schema_versions")?;
+        if exists {
             let sql = "SELECT coalesce(max(version), 0), coalesce(max(works_from), 0) FROM {schema_versions}";
             let versions = database
                 .query(Scope::Catalog, sql, &[])?
@@ -148,20 +136,14 @@ impl HistoryStore {
                     supported: SCHEMA_VERSION,
                 });
             }
-            self.version = versions.int(0)?;
-        }
-        if access == Access::Exclusive && self.version < SCHEMA_VERSION {
-            database.check_usable()?;
-            for (_, migration) in (1..)
-                .zip(MIGRATIONS)
-                .filter(|(version, _)| *version > self.version)
-            {
-                database.create(Scope::Catalog, migration)?;
+            if versions.int(0)? < SCHEMA_VERSION {
+                return Err(HistoryError::Outdated(versions.int(0)?));
             }
-            self.version = SCHEMA_VERSION;
+        } else if access == Access::Exclusive {
+            database.check_usable()?;
+            database.create(Scope::Catalog, CATALOG_SCHEMA)?;
         }
-        database.commit()?;
-        Ok(self.version)
+        database.commit().map(|()| exists)
     }
 
     /// Runs a transaction with the current partitions. Repeats it if retention has removed one of them meanwhile.
@@ -200,37 +182,6 @@ impl HistoryStore {
         self.database.query(Scope::Catalog, sql, &[]).unwrap();
     }
 
-    /// Creates a store of schema version 1 with one event, whose payload is compressed with LZ4.
-    pub(crate) fn create_version_1(location: &Location, record: &crate::Record, now: u64) {
-        let mut store = Self::connect(location, true, RECORDER_TIMEOUT).unwrap();
-        let database = &mut *store.database;
-        let partition = Scope::Partition(1);
-        database.begin(Access::Exclusive).unwrap();
-        database.create(Scope::Catalog, MIGRATIONS[0]).unwrap();
-        database
-            .create(partition, include_str!("store/partition.sql"))
-            .unwrap();
-        database
-            .query(
-                Scope::Catalog,
-                "INSERT INTO {partitions} VALUES (1, 0, $1)",
-                &[now.into()],
-            )
-            .unwrap();
-        database.commit().unwrap();
-        store.write(std::slice::from_ref(record)).unwrap();
-        let decompressed = crate::payload::decompress(&store.stored_payloads()[0]).unwrap();
-        let payload = lz4_flex::block::compress_prepend_size(&decompressed);
-        store
-            .database
-            .query(
-                partition,
-                "UPDATE {payloads} SET payload = $1",
-                &[payload.into()],
-            )
-            .unwrap();
-    }
-
     /// Returns the payloads in the first partition, as they are stored.
     pub(crate) fn stored_payloads(&mut self) -> Vec<Vec<u8>> {
         let rows = self.transact(Access::Read, |database, partitions| {
@@ -244,10 +195,6 @@ impl HistoryStore {
     /// Overwrites the payloads in the first partition.
     pub(crate) fn damage_payloads(&mut self) {
         self.replace_payloads(&[0]);
-    }
-
-    pub(crate) fn schema_version(&self) -> i64 {
-        self.version
     }
 
     /// Stores these bytes as each payload in the first partition.

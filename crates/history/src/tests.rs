@@ -222,23 +222,27 @@ contract! {
 
     fn a_later_schema_is_used_only_if_it_allows_this_release(site) {
         let mut store = site.store();
-        store.execute("INSERT INTO {schema_versions} VALUES (5, 4)");
+        store.execute("INSERT INTO {schema_versions} VALUES (6, 5)");
         HistoryStore::create(&site.location).unwrap();
-        store.execute("INSERT INTO {schema_versions} VALUES (6, 6)");
-        assert!(matches!(HistoryStore::create(&site.location), Err(HistoryError::Version { needed: 6, supported: 4 })));
+        store.execute("INSERT INTO {schema_versions} VALUES (7, 7)");
+        assert!(matches!(HistoryStore::create(&site.location), Err(HistoryError::Version { needed: 7, supported: 5 })));
     }
 
-    fn a_recorder_upgrades_version_2_and_reads_its_payloads_without_the_dictionary(site) {
+    fn an_older_schema_is_not_used(site) {
+        site.store().execute("UPDATE {schema_versions} SET version = 4, works_from = 3");
+        assert!(matches!(HistoryStore::create(&site.location), Err(HistoryError::Outdated(4))));
+        assert!(matches!(HistoryStore::open(&site.location), Err(HistoryError::Outdated(4))));
+    }
+
+    fn payloads_of_versions_1_and_2_are_read(site) {
         let sample = Sample::new("a", 0);
         let mut store = site.store();
         store.write(&[sample.record()]).unwrap();
         let plain = payload::decompress(&store.stored_payloads()[0]).unwrap();
-        store.replace_payloads(&zstd::encode_all(&plain[..], 0).unwrap());
-        store.execute("DELETE FROM {schema_versions} WHERE version > 2");
-
-        let mut store = site.store();
-        assert_eq!(store.schema_version(), 4);
-        assert_eq!(store.messages(&[sample.delivery]).unwrap()[&sample.delivery], sample.message());
+        for stored in [lz4_flex::block::compress_prepend_size(&plain), zstd::encode_all(&plain[..], 0).unwrap()] {
+            store.replace_payloads(&stored);
+            assert_eq!(store.messages(&[sample.delivery]).unwrap()[&sample.delivery], sample.message());
+        }
     }
 }
 

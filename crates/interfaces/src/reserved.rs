@@ -1,18 +1,12 @@
 //! The keys under which the worker keeps its own state in the parking store.
 //!
-//! That state shares the tables of progress records and backlogs, so it needs no migration and earlier releases ignore it.
+//! That state shares the tables of progress records and backlogs.
 
 const DESTINATION_INCIDENT_PREFIX: &str = "(destination)";
-const LIMIT_INCIDENT_PREFIX: &str = "(limit)";
-const SILENCE_INCIDENT_PREFIX: &str = "(silence-";
 
 /// A reserved key. Its encoding is part of the stored format.
 #[derive(Debug, Clone, Copy)]
 pub enum ReservedKey<'a> {
-    /// The record of how long an event has been failing, by idempotency key. An event fails at one destination at a time.
-    FailureAge(&'a str),
-    /// The record of the destinations of an event that waits without a backlog, by idempotency key.
-    OwedDestinations(&'a str),
     /// The progress record of a held event, by position and idempotency key. It outlasts the record of the event's message.
     HeldProgress(&'a str, &'a str),
     /// The record of an event's sent items, by replay job (if any), destination and idempotency key.
@@ -27,12 +21,8 @@ pub enum ReservedKey<'a> {
     DestinationIncident(&'a str),
     /// The ordering key of a source's incident, by tenant and source.
     SourceIncident(&'a str, &'a str),
-    /// The destination of the incidents about limits. Earlier releases could not read those among [`Self::Incidents`].
-    LimitIncidents,
     /// The ordering key of a limit's incident, by tenant and limit.
     LimitIncident(&'a str, &'a str),
-    /// The destination of the incidents about silent sources, which earlier releases could not read either.
-    SilenceIncidents,
     /// The ordering key of the notification that a source has fallen silent, by tenant, source and the silence's start.
     SilenceStart(&'a str, &'a str, u64),
     /// The ordering key of the notification that a silent source has recovered.
@@ -47,8 +37,6 @@ impl ReservedKey<'_> {
     /// Returns the stored text.
     pub fn encode(self) -> String {
         match self {
-            Self::FailureAge(event) => format!("failing:{event}"),
-            Self::OwedDestinations(event) => format!("owed:{event}"),
             Self::HeldProgress(position, event) => format!("held:{position}:{event}"),
             Self::SentItems(job, to, event) => format!("items:{}:{to}:{event}", job.unwrap_or(0)),
             Self::SkippedItems(to, event) => format!("items:skipped:{to}:{event}"),
@@ -56,30 +44,17 @@ impl ReservedKey<'_> {
             Self::Incidents => "(incidents)".to_owned(),
             Self::DestinationIncident(name) => format!("{DESTINATION_INCIDENT_PREFIX}{name}"),
             Self::SourceIncident(tenant, source) => format!("(source){tenant}/{source}"),
-            Self::LimitIncidents => "(limit-incidents)".to_owned(),
             Self::LimitIncident(tenant, limit) => {
-                format!("{LIMIT_INCIDENT_PREFIX}{tenant}/{limit}")
+                format!("(limit){tenant}/{limit}")
             }
-            Self::SilenceIncidents => "(silence-incidents)".to_owned(),
             Self::SilenceStart(tenant, source, since) => {
-                format!("{SILENCE_INCIDENT_PREFIX}start){tenant}/{source}/{since}")
+                format!("(silence-start){tenant}/{source}/{since}")
             }
             Self::SilenceEnd(tenant, source, since) => {
-                format!("{SILENCE_INCIDENT_PREFIX}end){tenant}/{source}/{since}")
+                format!("(silence-end){tenant}/{source}/{since}")
             }
             Self::SourceActivity => "(source-activity)".to_owned(),
             Self::SourceRecovery => "(source-recovery)".to_owned(),
-        }
-    }
-
-    /// Returns the destination that has the incident with this encoded ordering key.
-    pub fn incidents_with(key: &str) -> Self {
-        if key.starts_with(LIMIT_INCIDENT_PREFIX) {
-            Self::LimitIncidents
-        } else if key.starts_with(SILENCE_INCIDENT_PREFIX) {
-            Self::SilenceIncidents
-        } else {
-            Self::Incidents
         }
     }
 

@@ -98,7 +98,7 @@ impl Readiness {
         ];
         let messages = groups.iter().flat_map(|group| &group.all).cloned();
         let messages = messages.chain(gateway.disk_problem().map(String::from));
-        let worker_loss = || worker?.parking_loss().map(String::from);
+        let worker_loss = || worker?.parking_problem().map(String::from);
         messages
             .chain(self.parking_loss().or_else(worker_loss))
             .collect()

@@ -1,6 +1,6 @@
 //! A parking store's id, and its record of the stores that it belongs to.
 //!
-//! The values are backlog settings, which every release copies in a backup, and ignores unless it knows their names.
+//! The values are settings of the store.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -22,7 +22,7 @@ const QUEUE_URL_PREFIX: &str = "identity:url:";
 /// The time between attempts to record the queues in an unreachable store.
 const RETRY_DELAY: Duration = Duration::from_secs(10);
 
-/// The identity of a parking store. All fields are empty in a new store, and in one of an earlier release.
+/// The identity of a parking store. All fields are empty until a worker has used the store.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ParkingIdentity {
     /// The store's random id.
@@ -44,7 +44,7 @@ impl AnyParking {
     pub async fn identity(&self) -> Result<ParkingIdentity, ParkingError> {
         let mut settings = match self.backlog_store().overview().await {
             Err(error) if error.is_missing_store() => return Ok(ParkingIdentity::default()),
-            overview => overview?.settings.unwrap_or_default(),
+            overview => overview?.settings,
         };
         let (generation, sequence) = settings
             .get(PROGRESS_SETTING)
@@ -62,11 +62,7 @@ impl AnyParking {
     }
 
     /// Writes a setting unless it exists, and returns the stored value. Concurrent callers get the same result.
-    pub(crate) async fn setting_or_insert(
-        &self,
-        name: &str,
-        value: &str,
-    ) -> Result<String, ParkingError> {
+    pub async fn setting_or_insert(&self, name: &str, value: &str) -> Result<String, ParkingError> {
         match self {
             Self::File(store) => store.setting_or_insert(name, value).await,
             Self::Table(store) => Box::pin(store.setting_or_insert(name, value)).await,
@@ -125,7 +121,7 @@ impl AnyParking {
             if !matches!(self, Self::File(_)) {
                 tracing::warn!(
                     target: log_target::WORKER,
-                    "the parking store had no id, so it is new, was emptied, or comes from release 0.3.0\n\
+                    "the parking store had no id, so it is new, was emptied, or has just been upgraded\n\
                      hint: unless this is the first start or an upgrade, its backlogs, parked events and pauses are \
                      lost; check [parking], or restore it from the database's backup"
                 );

@@ -10,7 +10,7 @@ use futures_util::TryStreamExt as _;
 use futures_util::future::try_join;
 use hookgate_delivery::outcome::Failure;
 use hookgate_postgres::session::{Parameter, Session};
-use hookgate_postgres::{Database, DatabaseSettings, Purpose, RequiredVersion};
+use hookgate_postgres::{Database, DatabaseSettings, Purpose};
 use tokio_postgres::Row;
 use tokio_postgres::types::Type;
 
@@ -109,13 +109,7 @@ fn to_i64(number: impl TryInto<i64>) -> i64 {
 
 impl PostgresObjects {
     pub fn new(settings: Option<&DatabaseSettings>) -> Self {
-        Self(settings.map(|settings| {
-            Database::for_store(
-                settings.clone(),
-                RequiredVersion::Payloads,
-                Purpose::Payloads,
-            )
-        }))
+        Self(settings.map(|settings| Database::for_store(settings.clone(), Purpose::Payloads)))
     }
 
     fn database(&self) -> Result<&Database, Failure> {

@@ -188,7 +188,7 @@ async fn postgres_meets_the_contract() {
     let sql = Postgres::shared().database().await.unwrap();
     testing::create_schema(&sql, 7).await;
     let location = in_database(DatabaseSettings::from_url(&sql.url).unwrap());
-    an_unusable_store_is_not_taken_for_an_empty_one(location, "the payload store needs 8").await;
+    an_unusable_store_is_not_taken_for_an_empty_one(location, "this release needs 8").await;
 }
 
 #[tokio::test]

@@ -7,7 +7,7 @@ use std::time::Duration;
 use futures_util::future::join3;
 use hookgate_backend::store::StoreError;
 use hookgate_delivery::outcome::Failure;
-use hookgate_postgres::{Connection, Database, DatabaseSettings, Purpose, RequiredVersion};
+use hookgate_postgres::{Connection, Database, DatabaseSettings, Purpose};
 use hookgate_process::clock::skew::ClockSkew;
 use hookgate_process::clock::{Clock as _, SystemClock};
 use tokio::time::timeout;
@@ -45,13 +45,9 @@ pub(crate) struct Client {
 
 impl Client {
     /// Creates a client for ingest.
-    pub(crate) fn new(
-        settings: DatabaseSettings,
-        required_version: RequiredVersion,
-        skew: Option<Arc<ClockSkew>>,
-    ) -> Arc<Self> {
+    pub(crate) fn new(settings: DatabaseSettings, skew: Option<Arc<ClockSkew>>) -> Arc<Self> {
         Arc::new(Self {
-            database: Database::for_store(settings, required_version, Purpose::Ingest),
+            database: Database::for_store(settings, Purpose::Ingest),
             skew,
             is_default_strict: Arc::default(),
         })

@@ -14,7 +14,7 @@ use hookgate_backend::inspect::{Inspect, Inspection, QueueFacts, Retention};
 use hookgate_backend::queue::consume::QueuePolicy;
 use hookgate_backend::queue::{EventQueue, QueueDepth, QueueError, SendResult, TenantId};
 use hookgate_backend::store::StoreError;
-use hookgate_postgres::{DatabaseSettings, Migrated, Purpose, RequiredVersion};
+use hookgate_postgres::{DatabaseSettings, Migrated, Purpose};
 use hookgate_process::clock::Deadline;
 use hookgate_process::clock::skew::ClockSkew;
 use tokio_postgres::Row;
@@ -88,7 +88,7 @@ impl PostgresQueue {
         window: Duration,
         skew: Option<Arc<ClockSkew>>,
     ) -> Self {
-        let client = Client::new(settings, RequiredVersion::Queue, skew);
+        let client = Client::new(settings, skew);
         let window = milliseconds(window);
         let send =
             format!("SELECT unnest({{schema}}.queue_send($1, $2, $3, $4, $5, {window}, NULL))");

@@ -16,7 +16,7 @@ use hookgate_backend::store::{
     Claim, ClaimRequest, ClaimResult, ClaimStore, ClaimToken, Release, ReopenRequest, Replication,
     Settlement, StoreError, rules,
 };
-use hookgate_postgres::{DatabaseSettings, Migrated, Purpose, RequiredVersion};
+use hookgate_postgres::{DatabaseSettings, Migrated, Purpose};
 use hookgate_process::clock::skew::ClockSkew;
 use serde_json::json;
 use tokio_postgres::Row;
@@ -67,7 +67,7 @@ pub struct PostgresStore {
 impl PostgresStore {
     /// Creates the store on the current Tokio runtime. Connections are opened on first use.
     pub fn new(settings: DatabaseSettings, skew: Arc<ClockSkew>) -> Self {
-        let client = Client::new(settings, RequiredVersion::Claims, Some(skew));
+        let client = Client::new(settings, Some(skew));
         Self::with_client(client, statements::GET)
     }
 

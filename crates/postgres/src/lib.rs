@@ -33,7 +33,7 @@ use hookgate_sql::Connect;
 pub use parameters::is_url;
 pub use pool::Connection;
 use pool::Pool;
-pub use schema::{Migrated, RequiredVersion};
+pub use schema::Migrated;
 use session::UnknownCommits;
 pub use settings::{DatabaseSettings, function_name, is_plain_identifier, schema_name};
 pub use shared::has_stores;
@@ -64,32 +64,25 @@ impl DatabaseSettings {
 pub struct Database {
     pool: Arc<Pool>,
     settings: Arc<DatabaseSettings>,
-    needs: RequiredVersion,
     purpose: Purpose,
     unknown_commits: Arc<UnknownCommits>,
 }
 
 impl Database {
-    /// Creates a separate pool that needs the schema version of the inbox.
+    /// Creates a separate pool.
     pub fn new(settings: DatabaseSettings) -> Self {
-        Self::with_required_version(settings, RequiredVersion::Inbox)
-    }
-
-    /// Creates a separate pool that needs the given schema version.
-    pub fn with_required_version(settings: DatabaseSettings, needs: RequiredVersion) -> Self {
-        Self::with_pool(Pool::new(settings.clone(), false), settings, needs)
+        Self::with_pool(Pool::new(settings.clone(), false), settings)
     }
 
     /// Joins the pool that the stores of this process share.
-    pub fn for_store(settings: DatabaseSettings, needs: RequiredVersion, purpose: Purpose) -> Self {
-        Self::with_pool(settings.shared_pool(), settings, needs).for_purpose(purpose)
+    pub fn for_store(settings: DatabaseSettings, purpose: Purpose) -> Self {
+        Self::with_pool(settings.shared_pool(), settings).for_purpose(purpose)
     }
 
-    fn with_pool(pool: Arc<Pool>, settings: DatabaseSettings, needs: RequiredVersion) -> Self {
+    fn with_pool(pool: Arc<Pool>, settings: DatabaseSettings) -> Self {
         Self {
             pool,
             settings: Arc::new(settings),
-            needs,
             purpose: Purpose::Other,
             unknown_commits: Arc::default(),
         }
@@ -117,10 +110,7 @@ impl Database {
     /// Waits for a connection from the pool. Fails if the schema version is incompatible.
     pub async fn connection(&self) -> Result<Connection, Failure> {
         let mut connection = self.pool.connection(self.purpose).await?;
-        let is_enough = |(schema, version): &(String, i32)| {
-            *schema == self.settings.schema && *version >= self.needs as i32
-        };
-        if connection.verified_schema().as_ref().is_some_and(is_enough) {
+        if connection.verified_schema().as_ref() == Some(&self.settings.schema) {
             return Ok(connection);
         }
         // Box this large, rarely used future, which would otherwise increase the size of every statement's future.
@@ -131,11 +121,11 @@ impl Database {
         let schema = &self.settings.schema;
         let version = with_timeout(
             STATEMENT_TIMEOUT,
-            schema::usable_version(&connection, schema, self.needs),
+            schema::usable_version(&connection, schema),
         );
         match version.await {
-            Ok(Ok(version)) => {
-                *connection.verified_schema() = Some((schema.clone(), version));
+            Ok(Ok(_)) => {
+                *connection.verified_schema() = Some(schema.clone());
                 Ok(connection)
             }
             // The connection works, and other stores may need no migration.

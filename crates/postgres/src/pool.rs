@@ -46,7 +46,7 @@ struct Link {
     opened_at: Instant,
     used_at: Instant,
     /// The schema that was last found usable, with its version.
-    verified_schema: Option<(String, i32)>,
+    verified_schema: Option<String>,
     _task: AbortOnDropHandle<()>,
 }
 
@@ -289,7 +289,7 @@ impl Connection {
             .store(is_reusable_after(error), Relaxed);
     }
 
-    pub(crate) fn verified_schema(&mut self) -> &mut Option<(String, i32)> {
+    pub(crate) fn verified_schema(&mut self) -> &mut Option<String> {
         &mut self.link().verified_schema
     }
 

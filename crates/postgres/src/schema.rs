@@ -1,12 +1,12 @@
 //! Applies the schema migrations and checks that a database's schema is compatible with this worker.
 //!
-//! Each migration declares the oldest worker version that can still use the resulting schema, so that two releases can
-//! run concurrently. A released migration never changes.
+//! The migrations also create a new schema, and convert no data. Each declares the oldest version whose programs can still use
+//! the result, so that gateways can be replaced one at a time. A released migration never changes.
 
 use std::fmt;
 
 use hookgate_delivery::outcome::Failure;
-use hookgate_delivery::parking::backlog::settings::ENABLED_BY_DEFAULT;
+use hookgate_delivery::parking::backlog::settings::{FORMAT, FORMAT_SETTING};
 use hookgate_sql::postgres::UNFINISHED_TABLES;
 use tokio_postgres::Client;
 use tokio_postgres::error::SqlState;
@@ -30,22 +30,6 @@ pub(crate) const MIGRATIONS: [(&str, i32); 8] = [
 
 /// The latest schema version that this worker knows.
 const LATEST_VERSION: i32 = 8;
-
-/// The minimum schema version that a feature needs. After a worker upgrade, existing features keep working without a
-/// migration.
-#[derive(Debug, Clone, Copy)]
-pub enum RequiredVersion {
-    /// The version for `processed_events`, the inbox and the parking store.
-    Inbox = 1,
-    /// The version for the outbox and the SQL guard functions.
-    Outbox = 2,
-    /// The version for the claim store.
-    Claims = 5,
-    /// The version for the queue.
-    Queue = 6,
-    /// The version for the payload store.
-    Payloads = 8,
-}
 
 /// The first key of the advisory lock that serializes migrations. The value is `hook` in ASCII.
 const MIGRATION_LOCK_KEY: i32 = 0x686f_6f6b;
@@ -86,9 +70,6 @@ pub(crate) fn with_schema_name(statement: &str, schema: &str) -> String {
 impl DatabaseSettings {
     /// Creates the schema and its tables, or upgrades them to this release's version, in one transaction. It is safe to
     /// call this method repeatedly and concurrently.
-    ///
-    /// A new schema starts with the backlog on. In an existing schema, only the `migrate` command turns it on, because
-    /// older workers must have stopped by then.
     pub async fn migrate(&self) -> Result<Migrated, Failure> {
         let schema =
             &schema_name(&self.schema).map_err(|message| Failure::Permanent(message.into()))?;
@@ -132,11 +113,11 @@ impl DatabaseSettings {
             }
         }
         if from_version == 0 {
-            let enable = format!(
-                "INSERT INTO {{schema}}.backlog_settings VALUES ('{ENABLED_BY_DEFAULT}', 'true')"
+            let set_format = format!(
+                "INSERT INTO {{schema}}.backlog_settings VALUES ('{FORMAT_SETTING}', '{FORMAT}')"
             );
             transaction
-                .batch_execute(&with_schema_name(&enable, schema))
+                .batch_execute(&with_schema_name(&set_format, schema))
                 .await?;
         }
         transaction.commit().await?;
@@ -172,21 +153,10 @@ async fn version(client: &Client, schema: &str) -> SchemaResult {
 }
 
 /// Returns the schema's version, if this worker can use the schema without a migration.
-pub(crate) async fn usable_version(
-    client: &Client,
-    schema: &str,
-    needs: RequiredVersion,
-) -> SchemaResult {
-    let component_name = match needs {
-        RequiredVersion::Inbox | RequiredVersion::Outbox => "this worker",
-        RequiredVersion::Claims => "the claim store",
-        RequiredVersion::Queue => "the queue",
-        RequiredVersion::Payloads => "the payload store",
-    };
-    let required_version = needs as i32;
+pub(crate) async fn usable_version(client: &Client, schema: &str) -> SchemaResult {
     Ok(match version(client, schema).await? {
-        Ok(version) if version < required_version => Err(Failure::unavailable(format!(
-            "the schema `{schema}` is at version {version}, and {component_name} needs {required_version}\n\
+        Ok(version) if version < LATEST_VERSION => Err(Failure::unavailable(format!(
+            "the schema `{schema}` is at version {version}, and this release needs {LATEST_VERSION}\n\
              hint: run `hookgate migrate`"
         ))),
         Ok(_) if is_being_restored(client, schema).await? => Err(Failure::unavailable(format!(

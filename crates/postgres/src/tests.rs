@@ -288,24 +288,19 @@ fn a_released_migration_never_changes() {
 }
 
 #[tokio::test]
-async fn the_first_schema_version_still_works_and_is_migrated_with_its_rows() {
+async fn the_first_schema_version_is_migrated_with_its_rows() {
     let sql = Postgres::shared().database().await.unwrap();
     create_schema(&sql, 1).await;
     sql.query("SELECT hookgate.is_first('e1', 'a')").await;
     let settings = DatabaseSettings::from_url(&sql.url).unwrap();
-    Database::new(settings.clone())
-        .check(&["webhook_events"], &[])
-        .await
-        .unwrap();
-    let outbox_database =
-        Database::with_required_version(settings.clone(), RequiredVersion::Outbox);
+    let outbox_database = Database::new(settings.clone());
     let message = outbox_database
         .check(&[], &[])
         .await
         .unwrap_err()
         .to_string();
     assert!(
-        message.contains("is at version 1, and this worker needs 2"),
+        message.contains("is at version 1, and this release needs 8"),
         "{message}"
     );
     assert_eq!(settings.migrate().await, Ok(Migrated { from: 1, to: 8 }));

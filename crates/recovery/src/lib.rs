@@ -131,6 +131,9 @@ pub enum RecoveryError {
     /// The control store failed.
     #[error(transparent)]
     Control(#[from] hookgate_control::ControlError),
+    /// A restored store cannot be migrated.
+    #[error(transparent)]
+    Migration(#[from] hookgate_migrate::SqlMigrationError),
 }
 
 impl RecoveryError {

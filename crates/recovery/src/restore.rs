@@ -227,8 +227,14 @@ impl RestoreRequest<'_> {
                 self.keep_new_objects(staged, current, different)?,
                 "new object",
             ),
-            LocalStore::History => count_with_noun(staged.names()?.len() as u64 - 1, "partition"),
-            LocalStore::Control => self.verify_keys(&staged.path)?,
+            LocalStore::History => {
+                hookgate_migrate::HISTORY.migrate(&Location::Directory(staged.path.clone()))?;
+                count_with_noun(staged.names()?.len() as u64 - 1, "partition")
+            }
+            LocalStore::Control => {
+                hookgate_migrate::CONTROL.migrate(&Location::Directory(staged.path.clone()))?;
+                self.verify_keys(&staged.path)?
+            }
         })
     }
 

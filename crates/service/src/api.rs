@@ -69,8 +69,8 @@ impl ApiService {
             .or_else(|| remote_parking.clone());
         let (records, expected) = runtime.block_on(ControlRecords::read(settings, parking));
         let snapshot = api.directory.join(match settings.role {
-            Role::Worker => records::WORKER_SNAPSHOT_FILE,
-            Role::All | Role::Gateway => records::SNAPSHOT_FILE,
+            Role::Worker => hookgate_control::WORKER_SNAPSHOT_FILE,
+            Role::All | Role::Gateway => hookgate_control::SNAPSHOT_FILE,
         });
         let host = Arc::new(TenantHost::new(
             Arc::clone(active),

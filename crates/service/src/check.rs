@@ -23,7 +23,6 @@ use hookgate_settings::problem::KeyPath;
 use hookgate_settings::{LoadedConfig, Problem, Problems, Role, Severity, WorkerParts};
 use hookgate_telemetry::{SharedTelemetry, Telemetry};
 use hookgate_worker::hosted::check_history;
-use hookgate_worker_aws::sqs::Redrive;
 use tokio::time::timeout;
 
 use super::backends::Backends;
@@ -303,17 +302,13 @@ fn inspect_worker_backends(loaded: &LoadedConfig, worker: &WorkerParts) -> Probl
     let found = match (runtime, queues) {
         (Ok(runtime), Some(queues)) => runtime.block_on(Box::pin(plan.check_remote(queues))),
         (Ok(runtime), None) => {
-            let queue = Redrive {
-                max_receives: queue_policy.max_receives.into(),
-                retention: queue_policy.retention,
-            };
             if let Some(queue) = database_queue {
                 problems.extend(
                     runtime.block_on(Box::pin(postgres_queue::problems(loaded, plan, queue))),
                 );
             }
             runtime.block_on(Box::pin(
-                plan.check_local(queue, queue_policy.dead_retention),
+                plan.check_local(queue_policy.retention, queue_policy.dead_retention),
             ))
         }
         (Err(error), _) => vec![Problem::error(KeyPath::new(&["worker"]), error.to_string())],

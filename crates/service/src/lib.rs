@@ -246,7 +246,7 @@ fn assemble_initial_parts(
     Ok((new_parts?, None))
 }
 
-/// Opens and inspects the claim store and the queue.
+/// Opens and inspects the claim store and the queue, and migrates the other local stores.
 async fn open_backends(
     loaded: &LoadedConfig,
     fetched: &AwsEnvironment,
@@ -271,6 +271,8 @@ async fn open_backends(
         return Err(ServiceError::Configuration(problems));
     }
     log_problems(&problems);
+    // Only now is it certain that no other process has this data directory.
+    stores::migrate_local(settings);
     Ok((opened_backends, backend_findings))
 }
 

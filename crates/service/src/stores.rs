@@ -4,13 +4,14 @@
 //! without changing anything, and `guard` applies them in a running process and writes the records. `accept` is the
 //! operator's way to continue after a loss. `directories` covers the stores whose loss does not stop delivery.
 //! For SQS and PostgreSQL, `control_record` takes the place of the queue's record. `previous` finds the events in stores that
-//! are no longer configured.
+//! are no longer configured. `migration` upgrades the stores on this machine.
 
 mod accept;
 mod comparison;
 mod control_record;
 mod directories;
 mod guard;
+mod migration;
 mod pair;
 mod previous;
 
@@ -22,6 +23,7 @@ use hookgate_settings::problem::KeyPath;
 use hookgate_settings::secret::Environment;
 use hookgate_settings::settings::WorkerQueue;
 use hookgate_settings::{Problem, Role, Settings};
+pub(super) use migration::migrate_local;
 pub use pair::{IdentityError, StorePair};
 pub(super) use previous::expect_no_stranded_events;
 

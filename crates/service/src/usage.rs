@@ -115,7 +115,6 @@ pub(super) fn start(service: &Service, settings: &Settings) -> JoinSet<()> {
     let mut tasks = JoinSet::new();
     if settings.role == Role::Worker {
         sources.allow_copies();
-        tasks.spawn(measure::record_start(sources));
         return tasks;
     }
     let running_tenants = RunningTenants {

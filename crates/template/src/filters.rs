@@ -171,7 +171,7 @@ fn map(state: &mut State<'_, '_>, input: &Value, arguments: &[Value]) -> Result<
     collect(state, input, &mut |state, item| {
         operands[0] = item;
         let result = match apply(state, name, &operands) {
-            // Earlier releases ignored named arguments, so one that the filter lacks must not fail.
+            // A named argument that the filter lacks is ignored.
             Err(_) if positional.len() < operands.len() => {
                 apply(state, name, &operands[..positional.len()])
             }

@@ -2,5 +2,4 @@
 
 mod batch;
 pub mod client;
-pub mod queue_limits;
 pub mod sqs;

@@ -24,8 +24,7 @@ use hookgate_delivery::event::Event;
 use hookgate_delivery::outcome::chain;
 use hookgate_message::Message;
 use hookgate_net::proxy::Proxy;
-use tokio::sync::{Mutex, Semaphore};
-use tokio::time::Instant;
+use tokio::sync::Semaphore;
 
 use crate::batch::{BatchedOperation, EntryResult};
 use crate::client::{AccessKey, ClientSettings};
@@ -34,9 +33,6 @@ use crate::client::{AccessKey, ClientSettings};
 const LONG_POLL_SECONDS: i32 = 20;
 /// The time that a response may take in addition to the long polling time.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
-/// How long the queue's retention period is cached.
-const RETENTION_TTL: Duration = Duration::from_mins(1);
-
 /// The location and visibility timeout of a queue.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct QueueSettings {
@@ -114,13 +110,11 @@ fn url_region(url: &str) -> Option<&str> {
     queue_region(url).or_else(|| url.strip_prefix("https://sqs.")?.split('.').next())
 }
 
-/// A queue's redrive policy and retention period.
+/// A queue's redrive policy.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Redrive {
     /// The number of receives after which a message is moved to the dead-letter queue.
     pub max_receives: u64,
-    /// How long the queue retains a message.
-    pub retention: Duration,
 }
 
 /// A client for one SQS FIFO queue.
@@ -133,8 +127,6 @@ pub struct Sqs {
     /// Allows only one long poll at a time. SQS continues a long poll after the worker has exited, and increases the
     /// receive count of any messages that the poll returns.
     long_poll: Semaphore,
-    /// The latest known retention period, and when the queue was last asked for it.
-    retention: Mutex<(Option<Duration>, Option<Instant>)>,
     client: Client,
     settings: QueueSettings,
 }
@@ -176,7 +168,6 @@ impl Sqs {
             visibility_changes,
             last_pull_succeeded: AtomicBool::new(false),
             long_poll: Semaphore::new(1),
-            retention: Mutex::default(),
             client,
             settings,
         }
@@ -193,11 +184,6 @@ impl Sqs {
             .await;
         let attributes = response.map_err(|error| failed(&error))?.attributes;
         Ok(attributes.unwrap_or_default())
-    }
-
-    /// Queries the queue's message retention period. Returns zero if the queue does not report one.
-    pub async fn retention(&self) -> Result<Duration, BrokerError> {
-        Ok(retention(&self.attributes().await?).unwrap_or_default())
     }
 
     /// Checks that the queue is accessible, and returns its redrive policy if it has one.
@@ -217,7 +203,6 @@ fn parse_redrive(attributes: &HashMap<QueueAttributeName, String>) -> Option<Red
     let count = &policy["maxReceiveCount"];
     Some(Redrive {
         max_receives: count.as_u64().or_else(|| count.as_str()?.parse().ok())?,
-        retention: retention(attributes)?,
     })
 }
 
@@ -372,18 +357,8 @@ impl Broker for Sqs {
             .await
     }
 
-    async fn retention_period(&self) -> Option<Duration> {
-        let (cached, fetched_at) = &mut *self.retention.lock().await;
-        if fetched_at.is_none_or(|fetched_at| fetched_at.elapsed() >= RETENTION_TTL) {
-            let attributes = self.attributes().await.ok();
-            *cached = attributes.as_ref().and_then(retention).or(*cached);
-            *fetched_at = Some(Instant::now());
-        }
-        *cached
-    }
-
     async fn query_retention(&self) -> Result<Duration, BrokerError> {
-        self.retention().await
+        Ok(retention(&self.attributes().await?).unwrap_or_default())
     }
 
     async fn max_receives(&self) -> Option<u64> {

@@ -153,7 +153,7 @@ impl<'a, P: Parking> AdminRoutes<'a, P> {
             telemetry: &work.telemetry,
             destinations: destinations.collect(),
             parking: Some(&work.parking),
-            backlog: work.backlog.as_deref(),
+            backlog: Some(&work.backlog),
             kept: work.kept_bodies(),
             rules: Some(work.routing.retry_rules()),
             source: EVENT_SOURCE_NAME,

@@ -2,6 +2,7 @@
 
 pub(crate) mod instance;
 mod lost_stores;
+pub(crate) mod parking_format;
 pub(crate) mod plan;
 mod trace;
 

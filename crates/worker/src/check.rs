@@ -5,14 +5,13 @@ use std::time::Duration;
 use hookgate_config::problem::{KeyPath, Problem};
 use hookgate_delivery::destination::Deliver as _;
 use hookgate_delivery::parking::ParkingError;
-use hookgate_delivery::parking::backlog::settings::BacklogSettings;
 use hookgate_delivery::processed::Horizon;
 use hookgate_destinations::ConfiguredDestination;
 use hookgate_engine::prune;
 use hookgate_parking::any::{AnyParking, ParkingSettings};
-use hookgate_worker_aws::queue_limits::{too_few_receives, too_short_retention};
-use hookgate_worker_aws::sqs::{QueueSettings, Redrive};
+use hookgate_worker_aws::sqs::QueueSettings;
 
+use crate::assembly::parking_format::MIGRATION_MESSAGE;
 use crate::assembly::plan::{RemoteQueues, WorkerPlan};
 
 impl WorkerPlan {
@@ -20,7 +19,7 @@ impl WorkerPlan {
     pub async fn check_remote(&self, queues: &RemoteQueues) -> Vec<Problem> {
         let clients = queues.clients().await;
         let mut problems = Vec::new();
-        let (has_backlog, parking) = Box::pin(self.check_parking()).await;
+        let parking = Box::pin(self.check_parking()).await;
         let key_path = KeyPath::new(&["queue"]);
         let unreachable_problem = |settings: &QueueSettings, error| {
             Problem::error(key_path.clone(), format!("{}: {error}", settings.url))
@@ -31,12 +30,6 @@ impl WorkerPlan {
         {
             match queue.check().await {
                 Ok(redrive) => {
-                    if !has_backlog {
-                        problems.extend(self.check_queue_limits(
-                            redrive,
-                            queue.retention().await.unwrap_or_default(),
-                        ));
-                    }
                     if redrive.is_some() && dead.is_none() {
                         let (label, key) = if *settings == queues.events {
                             (
@@ -83,7 +76,7 @@ impl WorkerPlan {
         } else {
             None
         };
-        if parking.is_empty() {
+        if parking.is_none() {
             problems.extend(Box::pin(self.check_recorded_queues(&queues.urls())).await);
         }
         problems.extend(parking);
@@ -92,19 +85,15 @@ impl WorkerPlan {
         problems
     }
 
-    /// Checks the worker's backends with a queue in the same process, which has these limits.
+    /// Checks the worker's backends with a queue in the same process, which has these retention periods.
     pub async fn check_local(
         &self,
-        queue: Redrive,
+        queue_retention: Duration,
         dead_letter_retention: Duration,
     ) -> Vec<Problem> {
-        let (has_backlog, mut problems) = Box::pin(self.check_parking()).await;
-        if !has_backlog {
-            // Messages do not expire in a queue that has a worker of its own.
-            problems.extend(self.check_queue_limits(Some(queue), Duration::ZERO));
-        }
+        let mut problems = Vec::from_iter(Box::pin(self.check_parking()).await);
         let retentions = Horizon {
-            queue_retention: queue.retention,
+            queue_retention,
             dead_letter_retention,
             ..Horizon::ZERO
         };
@@ -135,51 +124,28 @@ impl WorkerPlan {
         ))
     }
 
-    /// Warns if the queue's limits do not allow an event to wait for `retry.max_age`. With a backlog, events do not wait in the queue.
-    fn check_queue_limits(&self, redrive: Option<Redrive>, retention: Duration) -> Vec<Problem> {
-        let max_age = self.routing.max_age();
-        let retention_message = max_age.and_then(|max_age| too_short_retention(retention, max_age));
-        let retention_warning = retention_message
-            .map(|message| Problem::warning(KeyPath::new(&["retry", "max_age"]), message));
-        let receives_warning = redrive.and_then(|redrive| too_few_receives(redrive, max_age));
-        retention_warning
-            .into_iter()
-            .chain(
-                receives_warning.map(|message| Problem::warning(KeyPath::new(&["queue"]), message)),
-            )
-            .collect()
-    }
-
-    /// Returns whether the backlog is on, and the parking store's problem if it has one.
-    async fn check_parking(&self) -> (bool, Vec<Problem>) {
+    async fn check_parking(&self) -> Option<Problem> {
         let key_path = match &self.parking {
-            ParkingSettings::File(_) => return (true, Vec::new()),
+            ParkingSettings::File(_) => return None,
             ParkingSettings::Table(_) => KeyPath::new(&["parking", "table"]),
             ParkingSettings::Database(_) => KeyPath::new(&["parking", "database"]),
         };
-        let problem = match self.is_backlog_enabled().await {
-            Ok(true) => return (true, Vec::new()),
-            Ok(false) => Problem::warning(
-                key_path,
-                "the backlog is off, so one destination can delay the others",
-            )
-            .hint("run `hookgate migrate` after the last worker of an earlier release has stopped"),
-            Err(error) => Problem::error(key_path, error.to_string()),
-        };
-        (false, vec![problem])
+        match self.is_parking_usable().await {
+            Ok(true) => None,
+            Ok(false) => Some(Problem::error(key_path, MIGRATION_MESSAGE)),
+            Err(error) => Some(Problem::error(key_path, error.to_string())),
+        }
     }
 
-    /// Checks a remote parking store, and returns whether its backlog is on.
-    async fn is_backlog_enabled(&self) -> Result<bool, ParkingError> {
+    /// Checks a shared parking store, and returns whether a worker can use it without a migration.
+    async fn is_parking_usable(&self) -> Result<bool, ParkingError> {
         let parking = AnyParking::open(&self.parking, self.aws_proxy.clone()).await?;
         match &parking {
             AnyParking::File(_) => {}
             AnyParking::Table(table) => table.check().await?,
             AnyParking::Database(database) => database.check().await?,
         }
-        Ok(BacklogSettings::read(&*parking.backlog_store())
-            .await?
-            .is_enabled)
+        hookgate_migrate::parking::is_usable(&parking).await
     }
 
     async fn check_destinations(&self, retentions: Option<Horizon>) -> Vec<Problem> {

@@ -15,6 +15,8 @@ use tokio::runtime::Runtime;
 
 /// The exit code for a failure.
 const FAILED: u8 = 1;
+/// The exit code for a command that is to be repeated later.
+const TRY_AGAIN: u8 = 75;
 /// The exit code for a configuration error.
 const CONFIG: u8 = 78;
 

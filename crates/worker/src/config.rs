@@ -34,11 +34,12 @@ use hookgate_config::problem::{KeyPath, Problem};
 use hookgate_config::secret::{ProcessEnvironment, SecretRef};
 use hookgate_delivery::backoff::Backoff;
 use hookgate_engine::limits::Limits;
+use hookgate_history::Location;
 use hookgate_net::proxy;
 use hookgate_net::proxy::Proxy;
 use hookgate_parking::any::ParkingSettings;
 use hookgate_parking::dynamodb::TableSettings;
-use hookgate_postgres::DatabaseSettings;
+use hookgate_postgres::{DatabaseSettings, Purpose};
 use hookgate_worker_aws::client::AccessKey;
 use loader::Loader;
 
@@ -83,21 +84,22 @@ fn read_backoff(retry: &Retry, loader: &mut Loader<'_>) -> Backoff {
 }
 
 /// What a configuration gives `migrate` to work on.
+#[derive(Default)]
 pub struct MigrationTargets {
     /// The databases with their names.
     pub databases: Vec<(String, DatabaseSettings)>,
     /// The parking store. A relay has none.
     pub parking: Option<ParkingSettings>,
+    /// The control store, if it is in a database.
+    pub control: Option<Location>,
+    /// The history, if it is in a database.
+    pub history: Option<Location>,
     /// The value of `aws.proxy`.
     pub proxy: Option<Proxy>,
 }
 
-fn migration_targets(
-    file: &ParsedSections,
-    is_revert: bool,
-    loader: &mut Loader<'_>,
-) -> Option<MigrationTargets> {
-    if file.databases.is_empty() && file.parking.table.is_none() && !is_revert {
+fn migration_targets(file: &ParsedSections, loader: &mut Loader<'_>) -> Option<MigrationTargets> {
+    if file.databases.is_empty() && file.parking.table.is_none() {
         loader.error(KeyPath::new(&["databases"]), NO_DATABASES);
     }
     let mut databases = read_databases(file, loader);
@@ -116,7 +118,15 @@ fn migration_targets(
         ![history_database, api_database].contains(&Some(name))
             || databases_with_schema(file).any(|used| used == name)
     });
+    // An unusable database has been reported.
+    let mut location = |name: Option<&String>, suffix, section| {
+        let name = name.filter(|_| parking.is_some())?;
+        let at = KeyPath::new(&[section, "database"]);
+        database::store_location(file, name, (suffix, Purpose::Other), &at, loader)
+    };
     Some(MigrationTargets {
+        control: location(api_database, "control", "api"),
+        history: location(history_database, "history", "history"),
         databases,
         parking,
         proxy: loader.aws.proxy.clone(),

@@ -110,9 +110,14 @@ pub struct ParkedStatus {
 }
 
 impl DestinationStatus {
-    fn new<D>(name: &str, active: &ActiveDestination<D>, backlog: Option<&BacklogRuntime>) -> Self {
-        let size = backlog
-            .and_then(|runtime| runtime.backlog.snapshot.load().sizes.get(name).copied())
+    fn new<D>(name: &str, active: &ActiveDestination<D>, runtime: &BacklogRuntime) -> Self {
+        let size = runtime
+            .backlog
+            .snapshot
+            .load()
+            .sizes
+            .get(name)
+            .copied()
             .unwrap_or_default();
         let breaker = &active.destination.breaker;
         let config_error = &active.declaration.error;
@@ -157,9 +162,7 @@ impl WorkerInstance {
 
     /// Sets the function with which the worker reserves space to route held and parked events. Call this before the worker runs.
     pub fn check_space_with(&self, check: SpaceCheck) {
-        if let Some(backlog) = &self.work.backlog {
-            backlog.space.get_or_init(|| check);
-        }
+        self.work.backlog.space.get_or_init(|| check);
     }
 
     /// Returns whether any route names notifications.
@@ -174,17 +177,13 @@ impl WorkerInstance {
             .iter()
             .filter(|(_, active)| active.declaration.error.is_some());
         unavailable_destinations
-            .map(|(name, active)| {
-                DestinationStatus::new(name, active, self.work.backlog.as_deref())
-            })
+            .map(|(name, active)| DestinationStatus::new(name, active, &self.work.backlog))
             .collect()
     }
 
     /// Reads the sizes of the backlogs now, for [`Self::status`].
     pub async fn refresh_status(&self) {
-        if let Some(backlog) = &self.work.backlog {
-            backlog.current().await;
-        }
+        self.work.backlog.current().await;
     }
 
     /// Returns the states of the destinations and the totals of the parking store.
@@ -195,9 +194,7 @@ impl WorkerInstance {
             destinations: routing
                 .sorted()
                 .into_iter()
-                .map(|(name, active)| {
-                    DestinationStatus::new(name, active, self.work.backlog.as_deref())
-                })
+                .map(|(name, active)| DestinationStatus::new(name, active, &self.work.backlog))
                 .collect(),
             parked: ParkedStatus {
                 keys,

@@ -116,9 +116,7 @@ async fn run_job<D: Deliver, P: Parking>(mut job: Job<D, P>) -> EarlierFailures 
 impl<D: Deliver, P: Parking> Scheduler<D, P> {
     async fn poll(&mut self) {
         // A paused destination must not be called before its pause has been read.
-        if let Some(backlog) = &self.work.backlog {
-            backlog.loaded.cancelled().await;
-        }
+        self.work.backlog.loaded.cancelled().await;
         let outage = OutageLog::new(Arc::new(SystemClock));
         loop {
             while let Some(result) = self.tasks.try_join_next_with_id() {
@@ -129,9 +127,9 @@ impl<D: Deliver, P: Parking> Scheduler<D, P> {
                 }
             }
             match self.take_jobs().await {
-                // The recorder creates and upgrades the store, and logs if it cannot.
+                // The recorder creates the store, and logs if it cannot.
                 Ok(())
-                | Err(HistoryError::Off | HistoryError::Missing(_) | HistoryError::NotUpgraded) => {
+                | Err(HistoryError::Off | HistoryError::Missing(_) | HistoryError::Outdated(_)) => {
                 }
                 Err(error) => {
                     if let Some(line) = outage.failed("poll") {

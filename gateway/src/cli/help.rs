@@ -252,17 +252,17 @@ Exit codes:
   78  configuration error";
 
 pub(super) const MIGRATE: &str = "\
-With a parking store in DynamoDB or PostgreSQL, this command also turns the backlog on.
-Run it after the last worker of a release without a backlog has stopped.
+Stop the workers of the earlier release first. Its gateways keep accepting events.
+Stores on this machine are migrated when `hookgate serve` starts.
 
 Examples:
   hookgate migrate
-  hookgate migrate --revert
   hookgate migrate --to postgres://owner@localhost/shop
 
 Exit codes:
-  0   every database has this release's schema version
-  1   a database is unreachable or rejected the migration; with --revert, the backlog is not empty
+  0   every shared store has this release's version
+  1   a store is unreachable or rejected the migration
+  75  a worker of an earlier release is still running, so nothing was migrated
   78  configuration error";
 
 pub(super) const EVENTS: &str = "\

@@ -206,7 +206,7 @@ async fn an_inspection_names_a_missing_migration_a_missing_privilege_and_unsafe_
     let bench = PostgresBench::connect(&sql.url.replace("postgres@", &format!("{role}@")));
     let findings = bench.findings().await;
     assert!(
-        findings.contains("the claim store needs 5\nhint: run `"),
+        findings.contains("this release needs 8\nhint: run `"),
         "{findings}"
     );
 

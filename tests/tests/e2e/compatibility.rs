@@ -6,6 +6,7 @@
 
 mod deployment;
 mod dynamodb_items;
+mod kills;
 pub mod migration;
 mod openapi;
 mod record;

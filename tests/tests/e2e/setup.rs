@@ -23,7 +23,7 @@ pub const PLUGIN_CACHE: &str = concat!(env!("CARGO_TARGET_TMPDIR"), "/compiled-p
 /// Shortens the timers that tests would otherwise wait for, such as the leases of a killed worker.
 pub const SHORT_TIMERS: (&str, &str) = (
     "FAILPOINT_TIMERS",
-    "key-lease=5000;replay-time-slice=3000;reload-settle=100",
+    "key-lease=5000;replay-time-slice=3000;reload-settle=100;worker-probe=1",
 );
 
 /// Creates a temporary directory for a test.

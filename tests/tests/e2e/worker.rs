@@ -45,8 +45,6 @@ const PARKING_DEADLINE: std::time::Duration = std::time::Duration::from_mins(2);
 enum Parking {
     File,
     Table,
-    /// A table for which `migrate` has not turned the backlog on.
-    TableWithoutBacklog,
     Database,
 }
 
@@ -86,9 +84,6 @@ impl WorkerSite {
                 create_table(&site.dynamodb, &site.account).await;
                 site.run("migrate", 0).await;
             }
-            Parking::TableWithoutBacklog => {
-                create_table(&site.dynamodb, &site.account).await;
-            }
             Parking::Database => drop(run_cli(site.path(), "migrate", 0).await),
         }
         site
@@ -110,7 +105,7 @@ impl WorkerSite {
                 let url = Postgres::shared().database().await.expect("a database").url;
                 format!("[parking]\ndatabase = 'main'\n[databases.main]\nurl = '{url}'\n")
             }
-            Parking::Table | Parking::TableWithoutBacklog => {
+            Parking::Table => {
                 dynamodb = start_dynamodb().await;
                 format!(
                     r#"

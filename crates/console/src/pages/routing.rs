@@ -160,7 +160,7 @@ impl ObjectForm for RouteForm {
         let routing: TenantRouting = visit.get("/routing").await?;
         let unmatched_help = format!(
             "For the types that no route of a source selects: skip records them as filtered, and park blocks their keys until \
-             you add a route and retry. This applies to all routes of the tenant. The default is {}.",
+             you add a route. This applies to all routes of the tenant. The default is {}.",
             api_name(routing.defaults.unmatched)
         );
         draft.settings["unmatched"] = json!(routing.settings.unmatched);
@@ -221,7 +221,6 @@ impl ObjectForm for RouteForm {
                 .into_iter()
                 .flat_map(|text| text.split(','));
             let items = items.map(|item| item.trim_matches([' ', '[', ']', '"', '\'']));
-            // Release 0.3.0 can load a tenant only if it has no lists.
             settings[key] = match &items.collect::<Vec<_>>()[..] {
                 [] => continue,
                 [single] => json!(single),

@@ -74,7 +74,7 @@ pub(super) async fn find(state: &Arc<ApiState>, tenant: &str) -> ApiResult<Forme
         timeout(PARKING_TIMEOUT, parking)
     );
     if !is_recorded {
-        // The tenant may have been removed under an earlier release, or while the API was off.
+        // The tenant may have been removed before any gateway recorded it, as while the API was off.
         let is_proven = matches!(history, Ok(Ok(Some(true))))
             || matches!(parking, Ok(Ok(ParkingRemains::OfFileTenant)));
         let is_history_clear =

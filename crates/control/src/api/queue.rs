@@ -1,11 +1,9 @@
 //! The routes for a tenant's SQS queue.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use axum::extract::{Path, State};
 use axum::response::Response;
-use tokio::time::timeout;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
@@ -15,9 +13,6 @@ use super::state::ApiState;
 use crate::operations::call::Call;
 use crate::operations::queue::{QueueSettings, TenantQueue};
 use crate::problem::ApiResult;
-
-/// A move does not need the parking store to start.
-const PARKING_TIMEOUT: Duration = Duration::from_secs(2);
 
 pub(super) fn routes() -> OpenApiRouter<Arc<ApiState>> {
     OpenApiRouter::new().routes(routes!(
@@ -51,15 +46,13 @@ async fn put_tenant_queue(
     call: Call,
     JsonBody(settings): JsonBody<QueueSettings>,
 ) -> ApiResult<Response> {
-    let is_backlog_off =
-        timeout(PARKING_TIMEOUT, state.control.host.is_backlog_off()).await == Ok(true);
     let change = state.change(call, &tenant, move |control, call, tenant| {
-        control.put_queue(call, tenant, &settings, is_backlog_off)
+        control.put_queue(call, tenant, &settings)
     });
     Ok(reply::object(change.await?, |outcome| outcome.value))
 }
 
-/// Prepares a tenant that has been moved back for a rollback to release 0.3.0.
+/// Removes the record of a tenant's moves, once it is back on the queue that the configuration file gives it.
 #[utoipa::path(
     delete, path = "/tenants/{tenant}/queue", tag = "tenants", params(("tenant" = String, Path), DryRun, Preconditions),
     responses((status = OK, description = "The queue", body = TenantQueue, headers(("ETag" = String)))),

@@ -49,9 +49,6 @@ pub trait DeliveryHost {
     /// Compares a tenant's routes with its sources, without loading a plugin or a secret. This method blocks.
     fn route_coverage(&self, tenant: &TenantConfig) -> RouteCoverage;
 
-    /// Returns whether the workers' parking store can be read, and has its backlog turned off.
-    async fn is_backlog_off(&self) -> bool;
-
     /// Returns the latest reading of the queue's depth.
     fn queue(&self) -> QueueStatus;
 

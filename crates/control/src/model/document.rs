@@ -24,7 +24,7 @@ pub struct TenantDocument {
     pub(crate) sources: BTreeMap<String, SourceSettings>,
     pub(crate) destinations: BTreeMap<String, DestinationSettings>,
     pub(crate) routes: BTreeMap<String, RouteSettings>,
-    /// Omitted unless it is set, because release 0.3.0 rejects the field.
+    /// Omitted unless it is set.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) unmatched: Option<Unmatched>,
     /// Omitted likewise.

@@ -165,10 +165,12 @@ impl Control {
         call: &Call,
         tenant: &str,
         QueueSettings { name }: &QueueSettings,
-        is_backlog_off: bool,
     ) -> ApiResult<Outcome<TenantQueue>> {
         self.edit_queue(call, (tenant, "update"), |document, mut before, choices| {
-            if name.as_ref().is_some_and(|name| !choices.separate.contains(name)) {
+            if name
+                .as_ref()
+                .is_some_and(|name| !choices.separate.contains(name))
+            {
                 return Err(unknown_queue_error(choices));
             }
             if *name == before.queue {
@@ -177,17 +179,15 @@ impl Control {
             if previous_period(document).is_some() {
                 return Err(move_in_progress_error());
             }
-            if is_backlog_off && choices.has_worker {
-                return Err(ApiError::conflict(
-                    "the backlog is off, so the tenant's events would block the new queue during the move\n\
-                     hint: turn it on with `hookgate migrate`",
-                ));
-            }
             // The gateways have used the shared queue instead of one that they do not know.
-            before.queue.take_if(|name| !choices.separate.contains(name));
+            before
+                .queue
+                .take_if(|name| !choices.separate.contains(name));
             let previous = (*name != before.queue).then(|| before.clone());
             let since = match previous {
-                Some(_) => (self.clock.wall_ms() + QueueAssignment::SWITCH_DELAY).max(before.since + 1),
+                Some(_) => {
+                    (self.clock.wall_ms() + QueueAssignment::SWITCH_DELAY).max(before.since + 1)
+                }
                 None => before.since,
             };
             let queue = name.clone();
@@ -197,7 +197,7 @@ impl Control {
         })
     }
 
-    /// Removes the record of a tenant's moves, which release 0.3.0 cannot read.
+    /// Removes the record of a tenant's moves.
     pub fn delete_queue(&self, call: &Call, tenant: &str) -> ApiResult<Outcome<TenantQueue>> {
         self.edit_queue(call, (tenant, "delete"), |document, current, choices| {
             if previous_period(document).is_some() {

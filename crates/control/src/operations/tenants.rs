@@ -144,8 +144,7 @@ impl Tenant {
     fn from_row(row: &TenantRow, display_name: Option<String>) -> Self {
         Self {
             name: row.name.clone(),
-            // Release 0.3.0 deletes a tenant without its display name.
-            display_name: display_name.filter(|_| !row.state.is_deleted()),
+            display_name,
             state: row.state,
             managed_by: ManagedBy::Api,
             updated_at: Some(Timestamp(row.updated_at)),
@@ -154,7 +153,7 @@ impl Tenant {
         }
     }
 
-    /// Returns the input of the entity tag. Without a display name, the tag is the same as in release 0.3.0.
+    /// Returns the input of the entity tag.
     fn tagged_value(&self) -> Value {
         match &self.display_name {
             Some(display_name) => json!([self.state, display_name]),

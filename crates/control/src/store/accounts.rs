@@ -1,7 +1,4 @@
 //! The index that gives each account one tenant. A tenant's document has its accounts, and one transaction changes both.
-//!
-//! Each entry is a row of `sessions`, for the same reasons as in [`super::display_names`]. `id` is `@OWNER/SOURCE/ACCOUNT`,
-//! and `tenant` is `@` and the tenant's name.
 
 use std::collections::{BTreeSet, HashMap};
 
@@ -13,13 +10,6 @@ use super::ControlStore;
 use crate::error::{ControlError, Result};
 use crate::host::ControlSettings;
 use crate::model::document::TenantDocument;
-
-/// The first schema version that has the table.
-const FIRST_VERSION: i64 = 3;
-
-/// Release 0.3.0 deletes a tenant without its entries.
-const LIVE_ENTRIES_SQL: &str = "SELECT substr(s.id, 2), t.name FROM {sessions} s JOIN {tenants} t
-    ON t.name = substr(s.tenant, 2) AND t.key_id <> ''";
 
 /// Returns the key by which [`ControlStore::bound_accounts`] names an account.
 pub fn account_key(source: &str, account: &str) -> String {
@@ -66,24 +56,18 @@ impl AccountChanges {
 impl ControlStore {
     /// Returns the API's tenant that has an account.
     pub fn tenant_of_account(&self, key: &str) -> Result<Option<String>> {
-        if self.version < FIRST_VERSION {
-            return Ok(None);
-        }
-        let sql = format!("{LIVE_ENTRIES_SQL} WHERE s.id = '@' || $1");
-        let rows = self.database.query(&sql, &row![key].0)?;
+        let sql = "SELECT tenant FROM {accounts} WHERE name = $1";
+        let rows = self.database.query(sql, &row![key].0)?;
         rows.first()
-            .map(|row| Ok(row.text(1)?.to_owned()))
+            .map(|row| Ok(row.text(0)?.to_owned()))
             .transpose()
     }
 
     /// Returns a tenant's accounts from the index, which needs no key.
     pub(crate) fn accounts_of(&self, tenant: &str) -> Result<BoundAccounts> {
         let mut accounts = BoundAccounts::new();
-        if self.version < FIRST_VERSION {
-            return Ok(accounts);
-        }
-        let sql = format!("{LIVE_ENTRIES_SQL} WHERE s.tenant = '@' || $1");
-        for row in self.database.query(&sql, &row![tenant].0)? {
+        let sql = "SELECT name FROM {accounts} WHERE tenant = $1";
+        for row in self.database.query(sql, &row![tenant].0)? {
             let (source, account) = split_account_key(row.text(0)?).ok_or(ControlError::Damaged)?;
             accounts
                 .entry(source.to_owned())
@@ -95,12 +79,9 @@ impl ControlStore {
 
     /// Returns whether the API has bound an account of the source `OWNER/SOURCE`.
     pub(crate) fn has_accounts_of(&self, source: &str) -> Result<bool> {
-        let sql = format!("{LIVE_ENTRIES_SQL} WHERE substr(s.id, 1, length($1)) = $1 LIMIT 1");
-        Ok(self.version >= FIRST_VERSION
-            && !self
-                .database
-                .query(&sql, &row![&*format!("@{source}/")].0)?
-                .is_empty())
+        // `0` is the character after `/`.
+        let sql = "SELECT name FROM {accounts} WHERE name > $1 || '/' AND name < $1 || '0' LIMIT 1";
+        Ok(!self.database.query(sql, &row![source].0)?.is_empty())
     }
 
     /// Returns a warning for each source that is not shared, although the file or the API binds accounts of it.
@@ -143,11 +124,8 @@ impl ControlStore {
 
     /// Returns the tenant of each account that the API has bound, by [`account_key`].
     pub fn bound_accounts(&self) -> Result<HashMap<String, String>> {
-        if self.version < FIRST_VERSION {
-            return Ok(HashMap::new());
-        }
-        let sql = format!("{LIVE_ENTRIES_SQL} WHERE s.id > '@' AND s.id < 'A'");
-        let rows = self.database.query(&sql, &[])?;
+        let sql = "SELECT name, tenant FROM {accounts}";
+        let rows = self.database.query(sql, &[])?;
         rows.iter()
             .map(|row| Ok((row.text(0)?.to_owned(), row.text(1)?.to_owned())))
             .collect()
@@ -163,13 +141,12 @@ impl ControlStore {
                 return Ok(false);
             }
         }
-        let insert = "INSERT INTO {sessions} VALUES ('@' || $1, '@' || $2, $3) ON CONFLICT (id) DO UPDATE SET tenant = '@' || $2";
+        let insert = "INSERT INTO {accounts} VALUES ($1, $2) ON CONFLICT DO NOTHING";
         for key in &changes.bound {
-            self.database
-                .query(insert, &row![&**key, tenant, i64::MAX].0)?;
+            self.database.query(insert, &row![&**key, tenant].0)?;
         }
         for key in &changes.unbound {
-            let delete = "DELETE FROM {sessions} WHERE id = '@' || $1";
+            let delete = "DELETE FROM {accounts} WHERE name = $1";
             self.database.query(delete, &row![&**key].0)?;
         }
         Ok(true)
@@ -177,7 +154,7 @@ impl ControlStore {
 
     /// Removes all entries of a tenant within the caller's transaction.
     pub(super) fn unbind_accounts_of(&self, tenant: &str) -> Result<()> {
-        let sql = "DELETE FROM {sessions} WHERE tenant = '@' || $1";
+        let sql = "DELETE FROM {accounts} WHERE tenant = $1";
         self.database.query(sql, &row![tenant].0).map(drop)
     }
 }

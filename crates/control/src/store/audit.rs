@@ -74,7 +74,7 @@ impl CommandRecord<'_> {
         let Some(store) = ControlStore::open_existing(location)? else {
             return Ok(());
         };
-        let store = store.upgrade()?;
+        let store = store.into_writable()?;
         records
             .iter()
             .try_for_each(|record| store.put_audit(&record.at(now)))

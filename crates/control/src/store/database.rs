@@ -62,8 +62,7 @@ impl Database {
     }
 
     pub fn is_being_restored(&self) -> Result<bool> {
-        const TABLES: &str =
-            "audit|head|plugin_parts|plugins|schema_versions|sessions|tenants|tokens";
+        const TABLES: &str = "accounts|audit|console_sessions|file_tenants|head|plugin_parts|plugins|schema_versions|tenants|tokens";
         match self {
             Self::Sqlite(..) => Ok(false),
             Self::Postgres(connection, schema) => Ok(connection.is_being_restored(schema, TABLES)?),

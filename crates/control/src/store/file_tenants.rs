@@ -1,11 +1,8 @@
 //! Remembers the names that the configuration file has defined, so that a later tenant cannot take one by accident.
-//!
-//! Each name is a row of `sessions` that never expires and that no ticket can refer to, which earlier releases ignore. A new
-//! table would make `pg_restore --clean` of an earlier dump fail.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use hookgate_sql::row;
+use hookgate_sql::{Row, row};
 
 use super::ControlStore;
 use super::audit::AuditRecord;
@@ -26,20 +23,14 @@ pub(crate) enum FileTenantState {
 }
 
 impl FileTenantState {
-    /// Returns the value of the column `tenant`, which is not a valid name.
-    fn to_column_value(self) -> String {
-        match self {
-            Self::Defined => ":defined".to_owned(),
-            Self::Removed { final_at } => format!(":removed:{final_at}"),
-        }
-    }
-
-    fn from_column_value(text: &str) -> Option<Self> {
-        if text == ":defined" {
-            return Some(Self::Defined);
-        }
-        let final_at = text.strip_prefix(":removed:")?.parse().ok()?;
-        Some(Self::Removed { final_at })
+    /// Reads the columns `is_defined` and `final_at`, which follow the name.
+    fn from_row(row: &Row) -> Result<Self> {
+        let final_at = row.unsigned(2)?;
+        Ok(if row.int(1)? == 0 {
+            Self::Removed { final_at }
+        } else {
+            Self::Defined
+        })
     }
 }
 
@@ -69,7 +60,7 @@ impl FileNames<'_> {
             } else if stored.is_some() {
                 self.now + GRACE_PERIOD_MS
             } else {
-                // A gateway of an earlier release may have the name, and would never record it.
+                // No gateway has recorded the name, so one may still have it.
                 u64::MAX
             };
         FileTenantState::Removed { final_at }
@@ -78,16 +69,14 @@ impl FileNames<'_> {
 
 impl ControlStore {
     pub(crate) fn file_tenant(&self, name: &str) -> Result<Option<FileTenantState>> {
-        let sql = "SELECT tenant FROM {sessions} WHERE id = ':' || $1";
-        match self.database.query(sql, &[name.into()])?.first() {
-            Some(row) => Ok(FileTenantState::from_column_value(row.text(0)?)),
-            None => Ok(None),
-        }
+        let sql = "SELECT name, is_defined, final_at FROM {file_tenants} WHERE name = $1";
+        let rows = self.database.query(sql, &[name.into()])?;
+        rows.first().map(FileTenantState::from_row).transpose()
     }
 
     /// Forgets a name within the caller's transaction.
     pub(super) fn forget_file_tenant(&self, name: &str) -> Result<()> {
-        let sql = "DELETE FROM {sessions} WHERE id = ':' || $1";
+        let sql = "DELETE FROM {file_tenants} WHERE name = $1";
         self.database.query(sql, &[name.into()]).map(drop)
     }
 
@@ -96,19 +85,19 @@ impl ControlStore {
         &self,
         in_file: &BTreeSet<String>,
     ) -> Result<BTreeMap<String, Option<FileTenantState>>> {
-        // A tenant that was removed under an earlier release is known only by its tokens.
-        let token_tenants_sql = "SELECT DISTINCT tenant, '' FROM {tokens} k WHERE tenant <> ''
+        // A tenant that was removed before any gateway recorded it is known only by its tokens.
+        let token_tenants_sql = "SELECT DISTINCT tenant FROM {tokens} k WHERE tenant <> ''
             AND NOT EXISTS (SELECT 1 FROM {tenants} t WHERE t.name = k.tenant AND t.key_id <> '')";
-        let recorded_tenants_sql =
-            "SELECT substr(id, 2), tenant FROM {sessions} WHERE id > ':' AND id < ';'";
+        let recorded_tenants_sql = "SELECT name, is_defined, final_at FROM {file_tenants}";
         let mut states: BTreeMap<_, _> = in_file.iter().map(|name| (name.clone(), None)).collect();
-        for sql in [token_tenants_sql, recorded_tenants_sql] {
-            for row in self.database.query(sql, &[])? {
-                states.insert(
-                    row.text(0)?.to_owned(),
-                    FileTenantState::from_column_value(row.text(1)?),
-                );
-            }
+        for row in self.database.query(token_tenants_sql, &[])? {
+            states.insert(row.text(0)?.to_owned(), None);
+        }
+        for row in self.database.query(recorded_tenants_sql, &[])? {
+            states.insert(
+                row.text(0)?.to_owned(),
+                Some(FileTenantState::from_row(&row)?),
+            );
         }
         states.retain(|name, state| match state {
             Some(FileTenantState::Defined) => !in_file.contains(name),
@@ -128,7 +117,7 @@ impl ControlStore {
         if self.outdated_file_tenants(names.current)?.is_empty() {
             return Ok(());
         }
-        let sql = "INSERT INTO {sessions} VALUES (':' || $1, $2, $3) ON CONFLICT (id) DO UPDATE SET tenant = $2";
+        let sql = "INSERT INTO {file_tenants} VALUES ($1, $2, $3) ON CONFLICT (name) DO UPDATE SET is_defined = $2, final_at = $3";
         self.database.write(|| {
             for (name, stored) in self.outdated_file_tenants(names.current)? {
                 if let Some(FileTenantState::Removed { final_at }) = stored
@@ -141,9 +130,11 @@ impl ControlStore {
                     }
                     self.revoke_credentials(&name)?;
                 }
-                let state = names.next_state(&name, stored).to_column_value();
-                self.database
-                    .query(sql, &row![&*name, &*state, i64::MAX].0)?;
+                let values = match names.next_state(&name, stored) {
+                    FileTenantState::Defined => row![&*name, 1_i64, 0_i64],
+                    FileTenantState::Removed { final_at } => row![&*name, 0_i64, final_at],
+                };
+                self.database.query(sql, &values.0)?;
             }
             Ok(())
         })

@@ -8,10 +8,7 @@ use super::tenants::Head;
 use crate::error::{ControlLoss, Result};
 use crate::keys::random_hex;
 
-/// The first schema version with an identity.
-const SINCE_VERSION: i64 = 4;
-
-/// The id of a control store, as `RANDOM-CREATED_AT-ADOPTED_VERSION`. It is empty in a store or snapshot of release 0.3.0.
+/// The id of a control store, as `RANDOM-CREATED_AT-ADOPTED_VERSION`. It is empty until a process has assigned it.
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct ControlId(pub String);
 
@@ -61,21 +58,11 @@ impl StoreHeader {
 
 impl ControlStore {
     pub(crate) fn header(&self) -> Result<StoreHeader> {
-        let has_identity = self.version >= SINCE_VERSION;
-        let sql = if has_identity {
-            "SELECT version, checksum, plugins, store_id, replaces, replaces_before FROM {head}"
-        } else {
-            "SELECT version, checksum FROM {head}"
-        };
+        let sql =
+            "SELECT version, checksum, plugins, store_id, replaces, replaces_before FROM {head}";
         let row = self.database.query(sql, &[])?.pop();
         let row = row.ok_or(ControlLoss::Incomplete)?;
         let head = Head::from_row(&row, 0)?;
-        if !has_identity {
-            return Ok(StoreHeader {
-                head,
-                ..StoreHeader::default()
-            });
-        }
         Ok(StoreHeader {
             head,
             plugins: row.unsigned(2)?,

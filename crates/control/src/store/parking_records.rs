@@ -8,9 +8,6 @@ use serde::{Deserialize, Serialize};
 use super::ControlStore;
 use crate::error::{ControlLoss, Result};
 
-/// The first schema version that records parking stores.
-const SINCE_VERSION: i64 = 5;
-
 /// The last known state of a parking store.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ParkingRecord {
@@ -23,11 +20,8 @@ pub struct ParkingRecord {
 }
 
 impl ControlStore {
-    /// Returns the record with this name. A store that has not been upgraded has none.
+    /// Returns the record with this name.
     pub fn parking_record(&self, name: &str) -> Result<Option<ParkingRecord>> {
-        if self.version < SINCE_VERSION {
-            return Ok(None);
-        }
         Ok(self.parking_records()?.remove(name))
     }
 
@@ -38,9 +32,6 @@ impl ControlStore {
         expected: Option<&ParkingRecord>,
         new: Option<ParkingRecord>,
     ) -> Result<bool> {
-        if self.version < SINCE_VERSION {
-            return Ok(false);
-        }
         self.database.write(|| {
             let mut records = self.parking_records()?;
             if records.remove(name).as_ref() != expected {

@@ -19,9 +19,6 @@ const FILE_PART_SIZE: usize = 1 << 20;
 /// The number of versions that are kept of each plugin.
 const KEPT_VERSIONS: usize = 10;
 
-/// The schema version that added the plugins.
-const SINCE_VERSION: i64 = 2;
-
 const UPSERT_SQL: &str = "INSERT INTO {plugins} VALUES ($1, $2, $3, $4, $5, $6, $7) ON CONFLICT (digest) DO UPDATE SET activation = $7";
 
 /// One uploaded file.
@@ -67,9 +64,6 @@ impl ControlStore {
 
     /// Returns the version in use of each plugin.
     pub fn plugins(&self) -> Result<BTreeMap<String, PluginVersion>> {
-        if self.version < SINCE_VERSION {
-            return Ok(BTreeMap::new());
-        }
         let all_versions = self.plugin_versions()?.into_iter();
         Ok(all_versions
             .filter_map(|(name, versions)| Some((name, versions.into_iter().next()?)))

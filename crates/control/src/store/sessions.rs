@@ -19,7 +19,7 @@ pub(crate) struct SessionRow<'a> {
 
 impl ControlStore {
     pub(crate) fn has_session(&self, id: &str) -> Result<bool> {
-        let sql = "SELECT id FROM {sessions} WHERE id = $1";
+        let sql = "SELECT id FROM {console_sessions} WHERE id = $1";
         Ok(!self.database.query(sql, &[id.into()])?.is_empty())
     }
 
@@ -39,10 +39,10 @@ impl ControlStore {
                 }
                 self.delete_session(link)?;
             }
-            let prune_sql = "DELETE FROM {sessions} WHERE id IN (SELECT id FROM {sessions} WHERE expires_at <= $1 LIMIT $2)";
+            let prune_sql = "DELETE FROM {console_sessions} WHERE id IN (SELECT id FROM {console_sessions} WHERE expires_at <= $1 LIMIT $2)";
             self.database.query(prune_sql, &row![now, PRUNE_BATCH_SIZE].0)?;
             self.database.query(
-                "INSERT INTO {sessions} VALUES ($1, $2, $3) ON CONFLICT DO NOTHING",
+                "INSERT INTO {console_sessions} VALUES ($1, $2, $3) ON CONFLICT DO NOTHING",
                 &row![session.id, session.tenant, session.expires_at].0,
             )?;
             audit.map(|record| self.add_audit(record)).transpose()?;
@@ -51,7 +51,7 @@ impl ControlStore {
     }
 
     fn delete_session(&self, id: &str) -> Result<()> {
-        let sql = "DELETE FROM {sessions} WHERE id = $1";
+        let sql = "DELETE FROM {console_sessions} WHERE id = $1";
         self.database.query(sql, &[id.into()]).map(drop)
     }
 
@@ -61,7 +61,7 @@ impl ControlStore {
 
     /// Removes a tenant's rows within the caller's transaction.
     pub(super) fn delete_sessions_of(&self, tenant: &str) -> Result<()> {
-        let sql = "DELETE FROM {sessions} WHERE tenant = $1";
+        let sql = "DELETE FROM {console_sessions} WHERE tenant = $1";
         self.database.query(sql, &[tenant.into()]).map(drop)
     }
 

@@ -20,17 +20,14 @@ use crate::model::former_accounts::FormerAccounts;
 use crate::model::state::TenantState;
 use crate::model::{migration, to_json};
 
-/// The schema version that adds the column `format`.
-const FORMAT_SINCE_VERSION: i64 = 6;
-
-/// The schema version that adds the column `shared_sources`.
-const SHARED_SOURCES_SINCE_VERSION: i64 = 7;
+/// The columns that [`TenantRow::from_row`] reads before the document.
+const COLUMNS: &str = "t.name, t.version, t.state, t.updated_at, t.reserved_until, t.key_id, t.format, t.shared_sources";
 
 /// The field of an audit record that shows that a new tenant has taken over from a tenant of the file.
 pub(crate) const INHERIT_FIELD: &str = "inherit";
 
 const UPSERT_SQL: &str = "
-    INSERT INTO {tenants} VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9) ON CONFLICT (name) DO UPDATE
+    INSERT INTO {tenants} VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, '') ON CONFLICT (name) DO UPDATE
     SET version = $2, state = $3, updated_at = $4, reserved_until = $5, key_id = $6, document = $7, format = $8, shared_sources = $9";
 
 /// A summary of all tenants, which changes with each of them.
@@ -165,23 +162,6 @@ impl TenantRow {
 }
 
 impl ControlStore {
-    /// Returns the columns that [`TenantRow::from_row`] reads before the document.
-    fn tenant_columns(&self) -> String {
-        let format = if self.version < FORMAT_SINCE_VERSION {
-            "CAST(1 AS BIGINT)"
-        } else {
-            "t.format"
-        };
-        let shared = if self.version < SHARED_SOURCES_SINCE_VERSION {
-            "''"
-        } else {
-            "t.shared_sources"
-        };
-        format!(
-            "t.name, t.version, t.state, t.updated_at, t.reserved_until, t.key_id, {format}, {shared}"
-        )
-    }
-
     /// Returns the head, and a number that changes with the plugins.
     pub(crate) fn head(&self) -> Result<(Head, u64)> {
         self.header().map(|header| (header.head, header.plugins))
@@ -198,8 +178,7 @@ impl ControlStore {
     /// head is that of an empty store.
     pub(crate) fn changes(&self, after: u64) -> Result<(Head, Vec<TenantRow>)> {
         let sql = format!(
-            "SELECT {}, t.document, h.version, h.checksum FROM {{tenants}} t, {{head}} h WHERE t.version > $1",
-            self.tenant_columns()
+            "SELECT {COLUMNS}, t.document, h.version, h.checksum FROM {{tenants}} t, {{head}} h WHERE t.version > $1"
         );
         let rows = self.database.query(&sql, &[after.into()])?;
         let head = rows.first().map(|row| Head::from_row(row, 9)).transpose()?;
@@ -212,10 +191,9 @@ impl ControlStore {
     }
 
     fn select_tenants(&self, rest: &str, parameters: &Row) -> Result<Vec<TenantRow>> {
-        let rows = self.database.query(
-            &format!("SELECT {}{rest}", self.tenant_columns()),
-            &parameters.0,
-        )?;
+        let rows = self
+            .database
+            .query(&format!("SELECT {COLUMNS}{rest}"), &parameters.0)?;
         rows.iter().map(TenantRow::from_row).collect()
     }
 
@@ -347,13 +325,13 @@ impl ControlStore {
                         self.revoke_credentials(&row.name)?;
                     }
                 }
+                head.replace(old_row.version, audit.at.0.max(head.version + 1));
+                self.upsert(row, head.version)?;
                 if let Some(display_name) = &row.new_display_name {
                     self.put_display_name(&row.name, display_name)?;
                 } else if old_row.state.is_deleted() || row.state.is_deleted() {
                     self.put_display_name(&row.name, "")?;
                 }
-                head.replace(old_row.version, audit.at.0.max(head.version + 1));
-                self.upsert(row, head.version)?;
                 written_count += 1;
             }
             if written_count > 0 {

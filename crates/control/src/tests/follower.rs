@@ -49,7 +49,7 @@ contract! {
         assert!(reader.applied_config("kept").unwrap().secrets.is_empty());
     }
 
-    fn the_shared_sources_of_a_store_of_version_6_are_recorded_without_encryption(site) {
+    fn the_shared_sources_of_a_migrated_store_are_recorded_without_encryption(site) {
         let writer = site.start();
         writer.create_tenant("platform");
         let mut shared = source("a");
@@ -60,9 +60,7 @@ contract! {
         let store = site.store();
         let written = store.tenant("platform").unwrap();
         assert_eq!(Vec::from_iter(&written.shared_sources), ["gh"]);
-        store.execute("ALTER TABLE {tenants} DROP COLUMN shared_sources");
-        store.execute("ALTER TABLE {audit} DROP COLUMN detail");
-        store.execute("DELETE FROM {schema_versions} WHERE version >= 7");
+        store.execute("UPDATE {tenants} SET shared_sources = ''");
 
         let upgraded = site.start_with("upgraded", &[KEY]);
         assert_eq!(upgraded.applied_config("platform").unwrap().secrets, ["a", "b"]);

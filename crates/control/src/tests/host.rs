@@ -23,7 +23,6 @@ pub(super) struct TestHost {
     pub compiler: Mutex<()>,
     pub backlog_reads: AtomicU32,
     pub queues: Mutex<Vec<String>>,
-    pub is_backlog_off: AtomicBool,
 }
 
 impl Host for TestHost {
@@ -240,10 +239,6 @@ impl DeliveryHost for TestHost {
 
     fn usage(&self, _: &str, _: Value) -> Usage {
         Usage::default()
-    }
-
-    async fn is_backlog_off(&self) -> bool {
-        self.is_backlog_off.load(SeqCst)
     }
 
     fn queue(&self) -> QueueStatus {

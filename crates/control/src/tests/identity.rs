@@ -2,17 +2,9 @@
 
 use super::*;
 
-/// Turns a store into one of release 0.3.0, in one transaction.
-pub(super) fn remove_id(store: &ControlStore) {
-    store.execute("BEGIN");
-    store.execute("DELETE FROM {schema_versions} WHERE version >= 4");
-    for column in ["store_id", "replaces", "replaces_before", "parking_ids"] {
-        store.execute(&format!("ALTER TABLE {{head}} DROP COLUMN {column}"));
-    }
-    store.execute("ALTER TABLE {tenants} DROP COLUMN format");
-    store.execute("ALTER TABLE {tenants} DROP COLUMN shared_sources");
-    store.execute("ALTER TABLE {audit} DROP COLUMN detail");
-    store.execute("COMMIT");
+/// Turns a store into one that has been migrated from release 0.3.0.
+fn remove_id(store: &ControlStore) {
+    store.execute("UPDATE {head} SET store_id = '', replaces = '', replaces_before = 0");
 }
 
 impl Site {
@@ -34,7 +26,7 @@ impl Site {
         let store = self.store();
         let now = self.clock.wall_ms();
         store.execute(&format!(
-            "INSERT INTO {{tenants}} VALUES ('{tenant}', {now}, 'deleted', 0, 0, '', '', 1, '')"
+            "INSERT INTO {{tenants}} VALUES ('{tenant}', {now}, 'deleted', 0, 0, '', '', 1, '', '')"
         ));
         store.execute(&format!("UPDATE {{head}} SET version = {now}"));
         remove_id(&store);
@@ -172,16 +164,10 @@ contract! {
 }
 
 #[test]
-fn a_store_of_version_4_records_parking_ids_after_its_upgrade() {
+fn the_first_parking_record_is_kept() {
     let directory = tempfile::tempdir().unwrap();
     let location = Location::Directory(directory.path().to_owned());
     let store = ControlStore::open(&location).unwrap();
-    store.execute("DELETE FROM {schema_versions} WHERE version >= 5");
-    store.execute("ALTER TABLE {tenants} DROP COLUMN format");
-    store.execute("ALTER TABLE {tenants} DROP COLUMN shared_sources");
-    store.execute("ALTER TABLE {audit} DROP COLUMN detail");
-    store.execute("ALTER TABLE {head} DROP COLUMN parking_ids");
-    let store = ControlStore::open_existing(&location).unwrap().unwrap();
     let insert_parking_record = |store: &ControlStore, id: &str| {
         let record = ParkingRecord {
             id: id.into(),
@@ -191,9 +177,7 @@ fn a_store_of_version_4_records_parking_ids_after_its_upgrade() {
             .replace_parking_record("queue", None, Some(record))
             .unwrap()
     };
-    assert!(!insert_parking_record(&store, "a"));
     assert_eq!(store.parking_record("queue").unwrap(), None);
-    let store = store.upgrade().unwrap();
     assert!(insert_parking_record(&store, "b"));
     assert!(!insert_parking_record(&store, "c"));
     assert_eq!(store.parking_record("queue").unwrap().unwrap().id, "b");

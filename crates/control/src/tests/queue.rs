@@ -26,7 +26,7 @@ contract! {
         process.create_tenant("acme");
         put_queue(&process, "acme", None, 200);
         process.request_as_admin("PUT tenants/acme/queue?dry_run=true", &json!({ "name": "large" }), 200);
-        assert_eq!(stored_queue_setting(site, "acme"), Value::Null, "release 0.3.0 can still read the tenant");
+        assert_eq!(stored_queue_setting(site, "acme"), Value::Null);
 
         let first = site.clock.wall_ms() + 5000;
         let moved = put_queue(&process, "acme", Some("large"), 200);
@@ -64,9 +64,6 @@ fn invalid_queue_changes_leave_the_tenant_unchanged() {
     process.request_as_admin("PUT tenants/acme/queue", &settings, 200);
     put_queue(&process, "in-file", Some("large"), 409);
     put_queue(&process, "nobody", Some("large"), 404);
-    process.host.is_backlog_off.store(true, SeqCst);
-    let conflict_error = put_queue(&process, "acme", Some("large"), 409);
-    assert_eq!(conflict_error["hint"], "turn it on with `hookgate migrate`");
     assert_eq!(stored_queue_setting(&site, "acme"), Value::Null);
 }
 

@@ -58,7 +58,7 @@ contract! {
         site.clock.advance(12 * HOUR);
         assert_eq!(first.status_of(&lasting), 401);
         first.sign_in(ADMIN_TOKEN);
-        assert_eq!(site.store().execute("SELECT id FROM {sessions} WHERE id <> ':in-file'").len(), 1);
+        assert_eq!(site.store().execute("SELECT id FROM {console_sessions}").len(), 1);
     }
 
     fn of_several_gateways_that_open_a_link_at_once_only_one_succeeds(site) {
@@ -296,7 +296,7 @@ fn the_lookups_of_one_tenants_credentials_do_not_delay_other_requests() {
     // The lookups wait for this lock, and would take all connections.
     let store = site.store();
     store.execute("BEGIN");
-    store.execute("LOCK TABLE {tokens}, {sessions}");
+    store.execute("LOCK TABLE {tokens}, {console_sessions}");
     let concurrent_lookups = (0..16).map(|number| {
         let shared_process = Arc::clone(&process);
         let token = token.clone();

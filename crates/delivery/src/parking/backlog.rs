@@ -7,25 +7,26 @@
 //! |---|---|
 //! | [`record`] | The stored key records and entries |
 //! | [`route_check`] | The part of a key record that says with which routes its entries agree |
-//! | [`mixed_fleet`] | The facts about handovers that release 0.3.0 has to obey or preserve |
+//! | [`copied_range`] | The entries that a handover has copied, and that also stay |
+//! | [`held`] | The backlog of the events that have yet to be routed |
 //! | [`store`] | The interface that each parking store implements |
 //! | [`cursor`] | Reads the entries of a record |
 //! | [`key`] | The state transitions of one key at one destination |
 //! | `writer` | Combines concurrent writes into batches |
-//! | [`settings`] | Whether the backlog is on, and which destinations are paused |
-//! | [`parked`] | Presents the keys that are parked for single destinations to the `parked` commands |
+//! | [`settings`] | The store's format, and which destinations are paused |
+//! | [`parked`] | Presents the parked keys to the `parked` commands |
 //!
 //! `hookgate_engine::processing` decides when an event moves to the backlog, and delivers it from there.
 
+pub mod copied_range;
 pub mod cursor;
+pub mod held;
 pub mod key;
-pub mod mixed_fleet;
 pub mod parked;
 pub mod record;
 pub mod route_check;
 pub mod settings;
 pub mod store;
-pub(crate) mod usage;
 mod writer;
 
 use std::collections::BTreeMap;
@@ -86,11 +87,6 @@ impl Backlog {
             snapshot: ArcSwap::default(),
             worker: fastrand::u64(..),
         }
-    }
-
-    /// Returns whether a key without a backlog may get one.
-    pub fn is_enabled(&self) -> bool {
-        self.snapshot.load().settings.is_enabled
     }
 
     /// Returns the backlog of one key. `record` is its record as last read; it may be out of date.

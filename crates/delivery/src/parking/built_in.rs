@@ -5,8 +5,7 @@ use std::sync::Arc;
 use super::backlog::parked::{self, ParkedKeys, ParkedScope};
 use super::backlog::store::BacklogStore;
 use super::change::{Audit, Change};
-use super::{BacklogHandle, Key, ParkedEvent, Parking, ParkingError};
-use crate::event::Event;
+use super::{Key, ParkedEvent, Parking, ParkingError};
 
 /// A built-in store, or a type that selects one.
 pub trait BuiltInStore: Send + Sync + 'static {
@@ -28,30 +27,6 @@ impl<S: BacklogStore + Clone> BuiltInStore for S {
 }
 
 impl<S: BuiltInStore> Parking for S {
-    async fn park(&self, parked: &ParkedEvent, now: u64) -> Result<(), ParkingError> {
-        self.as_store().park_event(parked, now).await
-    }
-
-    async fn follow(&self, event: &Event, now: u64) -> Result<bool, ParkingError> {
-        self.as_store().append_if_parked(event, now).await
-    }
-
-    async fn take(&self, group: &str, now: u64) -> Result<Option<Key>, ParkingError> {
-        self.as_store().lease_key(group, now).await
-    }
-
-    async fn finish(&self, group: &str, sequence: &str) -> Result<bool, ParkingError> {
-        self.as_store().remove_event(group, sequence).await
-    }
-
-    async fn acknowledged(&self, event: &Event) -> Result<(), ParkingError> {
-        self.as_store().mark_acknowledged(event).await
-    }
-
-    async fn fail_again(&self, parked: &ParkedEvent) -> Result<(), ParkingError> {
-        self.as_store().record_failure(parked).await
-    }
-
     async fn done(&self, key: &str) -> Result<Vec<String>, ParkingError> {
         self.as_store().read_progress(key).await
     }
@@ -101,7 +76,7 @@ impl<S: BuiltInStore> Parking for S {
             .map(drop)
     }
 
-    fn backlog(&self) -> Option<BacklogHandle> {
-        Some(BacklogHandle(self.to_shared()))
+    fn backlog(&self) -> Arc<dyn BacklogStore> {
+        self.to_shared()
     }
 }

@@ -72,27 +72,22 @@ pub struct Change {
     pub steps: Vec<Step>,
 }
 
-impl Change {
-    /// Creates the change with which the worker itself marks a key for retry, because `event` sorts before its parked
-    /// events.
+impl Audit {
+    /// Creates the record of a retry that the worker itself starts, because `event` sorts before the parked events of its key.
     pub fn retry_for(event: &Event, now: u64) -> Self {
-        let audit = Audit {
+        Self {
             at: now,
             who: "hookgate-worker".into(),
             what: CommandKind::Retry,
-            keys: Vec::new(),
+            keys: vec![event.group().to_owned()],
             removed: Vec::new(),
             rate: 0,
             reason: format!("the earlier event {} has arrived", event.id()),
-        };
-        let mut change = Self {
-            audit,
-            steps: Vec::new(),
-        };
-        change.add(event.group(), Vec::new(), KeyState::Retry);
-        change
+        }
     }
+}
 
+impl Change {
     /// Adds a step that removes `events`, given as pairs of sequence number and id, and sets the key's state.
     pub fn add(&mut self, group: &str, events: Vec<(String, String)>, state: KeyState) {
         let (remove, ids): (_, Vec<_>) = events.into_iter().unzip();

@@ -1,11 +1,11 @@
 //! Adds a checksum to a stored event, and verifies it.
 //!
-//! A stored event begins with a JSON object. The checksum is that object's first field, which earlier releases ignore, and
+//! A stored event begins with a JSON object. The checksum is that object's first field, and
 //! is the CRC-32 of all bytes that follow it.
 
 use serde::Serialize;
 
-use super::{ParkedEvent, ParkingError};
+use super::ParkingError;
 
 const FIELD_PREFIX: &str = "{\"checksum\":\"";
 
@@ -56,19 +56,12 @@ pub fn verified(stored: &[u8]) -> Result<&[u8], ParkingError> {
     }
 }
 
-/// Reads an event that is parked for all destinations.
-pub fn decode_parked(stored: &[u8]) -> Result<ParkedEvent, ParkingError> {
-    Ok(serde_json::from_slice(verified(stored)?)?)
-}
-
 #[cfg(test)]
 mod tests {
     use hookgate_message::Received;
 
-    use super::*;
     use crate::parking::backlog::record::{BacklogEntry, EntryRoute};
     use crate::parking::backlog::store::placed_entry;
-    use crate::parking::damaged::parked_or_placeholder;
     use crate::testing::sample;
 
     fn with_each_bit_changed(stored: &[u8]) -> impl Iterator<Item = Vec<u8>> {
@@ -83,33 +76,18 @@ mod tests {
     fn a_flipped_bit_decodes_to_the_original_event_or_a_damaged_placeholder() {
         let event = sample("key", "e0", 1);
         let mut entry = BacklogEntry {
-            event: event.clone(),
+            event,
             added_at: 1,
             route: EntryRoute::default(),
             moved_from: None,
             failed: None,
-        };
-        let parked = ParkedEvent {
-            event,
-            parked_at: 1,
-            failed: None,
-            done: Vec::new(),
-            acknowledged: true,
+            is_parked_for_all: false,
         };
         let stored_entry = entry.encode().unwrap();
-        let stored_parked = encode(&parked, None).unwrap();
-        // Earlier releases read the record as plain JSON.
-        assert_eq!(
-            serde_json::from_str::<ParkedEvent>(&stored_parked).unwrap(),
-            parked
-        );
         let entries = with_each_bit_changed(&stored_entry)
             .map(|bytes| placed_entry("key", "1", &bytes).entry)
             .filter_map(|read| (read != entry).then_some(read.event));
-        let events = with_each_bit_changed(stored_parked.as_bytes())
-            .map(|bytes| parked_or_placeholder("key", "1", &bytes))
-            .filter_map(|read| (read != parked).then_some(read.event));
-        for event in entries.chain(events) {
+        for event in entries {
             assert!(event.is_damaged() && Received::read_unresolved(&event.whole()).is_err());
             assert_eq!(
                 (event.group(), &*event.sequence, &*event.body),

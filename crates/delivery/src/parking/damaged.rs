@@ -7,7 +7,7 @@ use std::borrow::Cow;
 use hookgate_message::{Message, attribute};
 use serde::de::DeserializeOwned;
 
-use super::{FailureRecord, ParkedEvent, checksum};
+use super::FailureRecord;
 use crate::event::Event;
 
 /// The attribute that marks a placeholder, and holds the event's unverified context.
@@ -58,21 +58,6 @@ pub fn failure() -> FailureRecord {
         error: DAMAGED_ERROR.into(),
         ..FailureRecord::default()
     }
-}
-
-/// Reads an event that is parked for all destinations, or returns its placeholder.
-pub fn parked_or_placeholder(key: &str, position: &str, stored: &[u8]) -> ParkedEvent {
-    checksum::decode_parked(stored).unwrap_or_else(|_| {
-        let salvaged_event = salvage::<ParkedEvent>(stored);
-        ParkedEvent {
-            parked_at: salvaged_event.as_ref().map_or(0, |parked| parked.parked_at),
-            event: placeholder(salvaged_event.map(|parked| parked.event), key, position),
-            failed: Some(failure()),
-            done: Vec::new(),
-            // If the queue still has the message, its intact copy must not count as finished.
-            acknowledged: true,
-        }
-    })
 }
 
 impl Event {

@@ -54,6 +54,14 @@ pub enum ParkingError {
     /// The PostgreSQL database is unreachable or rejected a statement.
     #[error("the parking store in PostgreSQL failed: {0}")]
     Postgres(#[from] Failure),
+    /// A later release has migrated the store to this format.
+    #[error(
+        "the parking store needs a release that supports its format {0}\nhint: run the release that migrated it"
+    )]
+    Format(String),
+    /// The store has parked keys that only a migration can read.
+    #[error("the parking store needs a migration\nhint: run `hookgate migrate`")]
+    Unmigrated,
     /// A stored record cannot be deserialized.
     #[error(
         "a record in the parking store is damaged: {0}\nhint: if the store is a file, stop the worker and run `hookgate repair`"
@@ -126,6 +134,8 @@ impl ParkingError {
                 reason: reason.clone(),
             },
             Self::Postgres(failure) => Self::Postgres(failure.clone()),
+            Self::Format(format) => Self::Format(format.clone()),
+            Self::Unmigrated => Self::Unmigrated,
             Self::Record(error) => Self::damaged(error),
         }
     }

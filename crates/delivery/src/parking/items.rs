@@ -6,7 +6,7 @@
 //! | Skipped items | `parked skip` | The marks of the items to leave out |
 //!
 //! A mark is an item's position followed by a digest, so it does not match an item that a changed transform has put in the
-//! same position. Earlier releases ignore marks, and attempt a skipped item again.
+//! same position.
 
 use hookgate_interfaces::reserved::ReservedKey;
 

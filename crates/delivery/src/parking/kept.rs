@@ -1,4 +1,4 @@
-//! Keeps a copy of a large event's body for as long as a backlog entry or a parked event needs it.
+//! Keeps a copy of a large event's body for as long as a backlog entry needs it.
 //!
 //! Each record has a copy of its own, which is written before the record and deleted after it. A crash in between leaves an
 //! orphan. A copy is named `STORE/KEY.TIME.RANDOM`. `STORE` identifies the parking store, because workers with different
@@ -21,9 +21,6 @@ use crate::failpoint;
 
 /// The prefix of the settings that name the parking store's ids. Workers that start together may each add one.
 const ID_SETTING: &str = "payloads:";
-
-/// The id of a parking store that cannot hold settings before its migration. Its orphans are never removed.
-const UNMIGRATED_STORE_ID: &str = "unmigrated";
 
 /// The age up to which a copy's record may still be written. A worker holds a message for at most 12 hours.
 const ORPHAN_GRACE_PERIOD: Duration = Duration::from_hours(24);
@@ -75,23 +72,14 @@ impl KeptBodies {
         })
     }
 
-    /// Returns `None` if the store cannot hold settings.
-    async fn store_ids(&self) -> Result<Option<Vec<String>>, ParkingError> {
+    async fn store_ids(&self) -> Result<Vec<String>, ParkingError> {
         let id = |name: String| Some(name.strip_prefix(ID_SETTING)?.to_owned());
-        Ok(self
-            .parking
-            .overview()
-            .await?
-            .settings
-            .map(|all| all.into_keys().filter_map(id).collect()))
+        let settings = self.parking.overview().await?.settings;
+        Ok(settings.into_keys().filter_map(id).collect())
     }
 
     async fn read_or_add_id(&self) -> Result<String, ParkingError> {
-        if let Some(id) = self
-            .store_ids()
-            .await?
-            .map_or(Some(UNMIGRATED_STORE_ID.into()), |mut ids| ids.pop())
-        {
+        if let Some(id) = self.store_ids().await?.pop() {
             return Ok(id);
         }
         let id = format!("{:016x}", fastrand::u64(..));
@@ -125,24 +113,18 @@ impl KeptBodies {
         Ok(kept_event)
     }
 
-    /// Deletes an event's copy after the removal of its record. For a backlog entry, `location` is its destination and
+    /// Deletes an event's copy after the removal of its record. `location` is the entry's backlog and
     /// position. It is read again, because a worker that has lost its lease removes nothing.
-    pub async fn delete(&self, event: &Event, location: Option<(&str, &str)>) {
+    pub async fn delete(&self, event: &Event, (backlog, position): (&str, &str)) {
         let name @ Some(_) = event.attribute(KEPT_ATTRIBUTE) else {
             return;
         };
-        if let Some((destination, position)) = location {
-            let found_entries = self
-                .parking
-                .entries(&BacklogId::new(event.group(), destination), position, 1)
-                .await;
-            if !found_entries.is_ok_and(|found| {
-                found
-                    .iter()
-                    .all(|entry| entry.entry.event.attribute(KEPT_ATTRIBUTE) != name)
-            }) {
-                return;
-            }
+        let id = BacklogId::new(event.group(), backlog);
+        let found = self.parking.entries(&id, position, 1).await;
+        if !found.is_ok_and(|found| {
+            (found.iter()).all(|entry| entry.entry.event.attribute(KEPT_ATTRIBUTE) != name)
+        }) {
+            return;
         }
         failpoint::here(failpoint::BEFORE_UNKEEP);
         self.payloads.delete_kept(&event.message).await;
@@ -161,7 +143,7 @@ impl KeptBodies {
     async fn delete_orphans(&self) -> Result<(), KeepError> {
         let mut by_group = BTreeMap::<_, BTreeSet<_>>::new();
         let cutoff = wall_ms().saturating_sub(milliseconds(ORPHAN_GRACE_PERIOD));
-        for id in self.store_ids().await?.unwrap_or_default() {
+        for id in self.store_ids().await? {
             for object in self.payloads.list(&format!("{KEPT_PREFIX}{id}/")).await? {
                 let name = object.key.trim_start_matches(KEPT_PREFIX);
                 if let Some((group, _)) = parse(name).filter(|(_, at)| *at < cutoff) {
@@ -185,21 +167,6 @@ impl KeptBodies {
         group: &str,
         mut names: BTreeSet<String>,
     ) -> Result<BTreeSet<String>, ParkingError> {
-        let mut cursor = None;
-        while !names.is_empty() {
-            let page = self
-                .parking
-                .events_for_all(group, cursor.as_deref(), EVENTS_PAGE_SIZE)
-                .await?;
-            let Some(last) = page.last() else { break };
-            cursor = Some(last.event.sequence.clone());
-            for name in page
-                .iter()
-                .filter_map(|parked| parked.event.attribute(KEPT_ATTRIBUTE))
-            {
-                names.remove(name);
-            }
-        }
         for record in self.parking.records(group).await? {
             let mut start_position = String::new();
             while !names.is_empty() {

@@ -1,16 +1,20 @@
 //! The errors of events that are parked for lack of a route.
 //!
-//! The text lists the destinations that are owed the event, because every implementation of `Parking` preserves it.
+//! The text lists the destinations that are owed the event.
 
+use super::FailureRecord;
 use super::backlog::record::WITHOUT_ROUTE_PREFIX;
-use super::{FailureRecord, ParkedEvent};
 use crate::item::STILL_OWED_PREFIX;
 
 /// The start of [`NO_ROUTE_ERROR`] in every release.
 const NO_ROUTE_START: &str = "no route matches this event: ";
 
 /// The error of an event that no route matches.
-pub const NO_ROUTE_ERROR: &str = "no route matches this event: add a route that delivers or drops such events, and then retry the key";
+pub const NO_ROUTE_ERROR: &str =
+    "no route matches this event: add a route that delivers or drops such events";
+
+/// The error of a parked event that no route matches, although `unmatched = "skip"` now applies to it.
+pub const NOT_SKIPPED_ERROR: &str = "no route matches this event: add a route that delivers or drops such events, or retry the key to skip them";
 
 /// Returns the start of the error of an event that is owed to a destination without a route.
 pub fn unrouted_message(destination: &str) -> String {
@@ -18,7 +22,7 @@ pub fn unrouted_message(destination: &str) -> String {
 }
 
 /// Returns the error of an event that is owed to a destination without a route, and to `others`.
-pub fn unrouted_error(destination: &str, others: &[String]) -> String {
+pub fn unrouted_error(destination: &str, others: &[&str]) -> String {
     let mut error = unrouted_message(destination);
     if !others.is_empty() {
         error = format!(
@@ -32,7 +36,7 @@ pub fn unrouted_error(destination: &str, others: &[String]) -> String {
 }
 
 impl FailureRecord {
-    /// For an event that is parked for all destinations: returns whether routes have selected any for it.
+    /// For a held event: returns whether routes have selected any for it.
     pub fn was_routed(&self) -> bool {
         !self.destination.is_empty()
     }
@@ -67,29 +71,5 @@ impl FailureRecord {
                 self.error
             );
         }
-    }
-}
-
-impl ParkedEvent {
-    /// Returns whether a tenant with the destinations `destinations` may see and retry an event that is parked for all destinations.
-    /// The event must have never been routed, or its error must concern only those destinations.
-    pub fn concerns_only(&self, destinations: &[String]) -> bool {
-        let is_listed = |name: &str| destinations.iter().any(|destinations| destinations == name);
-        self.failed.as_ref().is_some_and(|failed| {
-            if failed.was_routed() {
-                is_listed(&failed.destination)
-                    && failed.owed_destinations().into_iter().all(is_listed)
-            } else {
-                failed.has_no_route() && self.done.is_empty()
-            }
-        })
-    }
-
-    /// See [`FailureRecord::owed_destinations`].
-    pub fn owed_destinations(&self) -> Vec<&str> {
-        self.failed
-            .as_ref()
-            .map(FailureRecord::owed_destinations)
-            .unwrap_or_default()
     }
 }

@@ -1,5 +1,6 @@
 //! Reads and changes the parked keys of any store within a scope.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use super::change::Change;
@@ -8,15 +9,15 @@ use super::{
 };
 use crate::event::Event;
 use crate::parking::backlog::parked::{self, ParkedKeys, ParkedParts, ParkedScope};
-use crate::parking::backlog::store::BacklogHandle;
+use crate::parking::backlog::store::BacklogStore;
 
 /// The delay between pages of keys, which limits the load of a scan on the store.
 const PAGE_DELAY: Duration = Duration::from_millis(100);
 
-/// The parked keys of a store within a scope. A store without a backlog parks keys only for all destinations.
+/// The parked keys of a store within a scope.
 pub struct ParkedView<'a, P> {
     pub(crate) parking: &'a P,
-    backlog: Option<BacklogHandle>,
+    backlog: Arc<dyn BacklogStore>,
     scope: ParkedScope<'a>,
 }
 
@@ -30,15 +31,11 @@ impl<'a, P: Parking> ParkedView<'a, P> {
         }
     }
 
-    /// Returns the keys that are parked for all destinations.
-    pub fn for_all(parking: &'a P) -> Self {
-        Self::new(parking, ParkedScope::ForAll)
-    }
-
-    fn scoped_keys(&self) -> Option<ParkedKeys<'_>> {
-        let store = &*self.backlog.as_ref()?.0;
-        let scope = self.scope;
-        Some(ParkedKeys { store, scope })
+    fn scoped_keys(&self) -> ParkedKeys<'_> {
+        ParkedKeys {
+            store: &*self.backlog,
+            scope: self.scope,
+        }
     }
 
     /// Returns a key's state, or `None` if it is not parked within the scope.
@@ -47,13 +44,7 @@ impl<'a, P: Parking> ParkedView<'a, P> {
     }
 
     pub(crate) async fn parts(&self, group: &str) -> Result<ParkedParts, ParkingError> {
-        match self.scoped_keys() {
-            Some(keys) => keys.parts(group).await,
-            None => Ok(ParkedParts {
-                for_all: self.parking.key(group).await?,
-                records: Vec::new(),
-            }),
-        }
+        self.scoped_keys().parts(group).await
     }
 
     pub(crate) async fn parked_parts(
@@ -61,27 +52,7 @@ impl<'a, P: Parking> ParkedView<'a, P> {
         after: Option<&str>,
         limit: usize,
     ) -> Result<Vec<(String, ParkedParts)>, ParkingError> {
-        if let Some(keys) = self.scoped_keys() {
-            return keys.parked_parts(after, limit).await;
-        }
-        let parts = |(group, key)| {
-            let key_for_all = Some(key);
-            let records = Vec::new();
-            (
-                group,
-                ParkedParts {
-                    for_all: key_for_all,
-                    records,
-                },
-            )
-        };
-        Ok(self
-            .parking
-            .keys(after, limit)
-            .await?
-            .into_iter()
-            .map(parts)
-            .collect())
+        self.scoped_keys().parked_parts(after, limit).await
     }
 
     /// Returns up to `limit` events of a key that sort after `after`.
@@ -91,52 +62,39 @@ impl<'a, P: Parking> ParkedView<'a, P> {
         after: Option<&str>,
         limit: usize,
     ) -> Result<Vec<ParkedEvent>, ParkingError> {
-        match self.scoped_keys() {
-            Some(keys) => keys.events(group, after, limit).await,
-            None => self.parking.events(group, after, limit).await,
-        }
+        self.scoped_keys().events(group, after, limit).await
     }
 
-    /// Like [`Self::events`]. Each event comes with its destination, unless it is parked for all of them.
+    /// Like [`Self::events`]. Each event comes with the name of its backlog.
     pub(crate) async fn events_with_destination(
         &self,
         group: &str,
         after: Option<&str>,
         limit: usize,
-    ) -> Result<Vec<(Option<String>, ParkedEvent)>, ParkingError> {
-        match self.scoped_keys() {
-            Some(keys) => keys.events_with_destination(group, after, limit).await,
-            None => Ok(self
-                .parking
-                .events(group, after, limit)
-                .await?
-                .into_iter()
-                .map(|parked| (None, parked))
-                .collect()),
-        }
+    ) -> Result<Vec<(String, ParkedEvent)>, ParkingError> {
+        self.scoped_keys()
+            .events_with_destination(group, after, limit)
+            .await
     }
 
     /// Applies an operator's change within the scope.
     pub async fn change(&self, change: &Change) -> Result<parked::RemovedEntries, ParkingError> {
-        match self.backlog.clone() {
-            Some(BacklogHandle(store)) => parked::change(store, self.scope, change).await,
-            None => self.parking.change(change).await.map(|()| Vec::new()),
-        }
+        parked::change(Arc::clone(&self.backlog), self.scope, change).await
     }
 
     /// Calls `visit_key` for every key and returns the totals.
     pub async fn survey<F: Future<Output = ()>>(
         &self,
-        visit_key: impl Fn(String, ParkedParts) -> F,
+        visit_key: impl Fn(ParkedParts) -> F,
     ) -> Result<ParkedTotals, ParkingError> {
         let mut totals = ParkedTotals::default();
         let mut cursor = None::<String>;
         loop {
             let page = self.parked_parts(cursor.as_deref(), KEYS_PAGE_SIZE).await?;
             cursor = page.get(KEYS_PAGE_SIZE - 1).map(|(group, _)| group.clone());
-            for (group, parts) in page {
+            for (_, parts) in page {
                 totals = parts.combined().iter().fold(totals, ParkedTotals::with);
-                visit_key(group, parts).await;
+                visit_key(parts).await;
             }
             if cursor.is_none() {
                 return Ok(totals);

@@ -9,15 +9,13 @@ use hookgate_postgres::session::Session;
 use super::Statements;
 
 /// Serializes merges into one table, because two workers that merge the same new event concurrently would both insert
-/// it. Takes two advisory locks: one on the schema-qualified table name, and one on the name as configured, which is
-/// the lock that earlier releases use.
+/// it. The lock is on the schema-qualified table name.
 const LOCK_TABLE_SQL: &str = "SELECT current_setting('server_version_num')::int >= 150000,
     pg_advisory_xact_lock(hashtextextended(coalesce(
         (SELECT nspname::text FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace WHERE c.oid = to_regclass($1)),
         substring(lower($1) FROM '([^.]+)[.][^.]+$'),
         current_schema()
-    ) || '.' || substring(lower($1) FROM '[^.]+$'), 0)),
-    pg_advisory_xact_lock(hashtextextended(lower($1), 0))";
+    ) || '.' || substring(lower($1) FROM '[^.]+$'), 0))";
 
 /// Merges the lines and returns the session with its transaction still open.
 async fn merge<'a>(

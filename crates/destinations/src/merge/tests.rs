@@ -136,12 +136,11 @@ async fn the_table_lock_ignores_spelling_but_distinguishes_schemas() {
             .unwrap();
     };
     sql.query("CREATE SCHEMA other").await;
-    // The first iteration creates the table. The last iteration holds the lock that earlier releases use.
+    // The first iteration creates the table.
     for (table, lock) in [
         ("Events", "public.events"),
         ("Events", "public.events"),
         ("public.Events", "public.events"),
-        ("Events", "events"),
     ] {
         sql.query(&format!(
             "SELECT pg_advisory_lock(hashtextextended('{lock}', 0))"

@@ -143,7 +143,7 @@ impl Notification {
             "{incident_id}-{}",
             kind.rsplit('.').next().unwrap_or_default()
         );
-        // An earlier release may have stored the incident.
+        // A stored error may quote credentials.
         let error = String::from(Step::mask(&self.error));
         let fields = [
             ("type", kind),

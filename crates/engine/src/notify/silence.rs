@@ -6,7 +6,6 @@
 
 use hookgate_delivery::clock::wall_ms;
 use hookgate_delivery::parking::ParkingError;
-use hookgate_delivery::parking::backlog::settings::BacklogSettings;
 use hookgate_delivery::parking::backlog::store::BacklogStore;
 use hookgate_interfaces::reserved::ReservedKey;
 use serde::{Deserialize, Serialize};
@@ -104,7 +103,7 @@ async fn report(
         _ => ReservedKey::SilenceEnd(tenant, source, *since),
     };
     let mut incident = Incident::read(store, &key.encode()).await?;
-    if incident.state.is_some() || !BacklogSettings::read(store).await?.is_enabled {
+    if incident.state.is_some() {
         return Ok(true);
     }
     incident
@@ -239,7 +238,7 @@ mod tests {
     #[tokio::test]
     async fn gateways_report_the_start_and_end_of_a_sources_silence_once() {
         let (work, _directory) = processor(Declaration::default());
-        let worker = work.backlog_worker().unwrap();
+        let worker = work.backlog_worker();
         let store = &*worker.runtime.backlog.store;
         assert!(!is_silent(store, 0, 100).await);
         assert!(!is_silent(store, 105, 106).await);
@@ -272,7 +271,7 @@ mod tests {
     #[tokio::test]
     async fn a_silence_recorded_by_a_crashed_gateway_is_reported_by_another() {
         let (work, _directory) = processor(Declaration::default());
-        let worker = work.backlog_worker().unwrap();
+        let worker = work.backlog_worker();
         let store = &*worker.runtime.backlog.store;
         let old_format_record = serde_json::json!({ "last_event_at": HOUR, "is_silent": true, "unreported": [HOUR, 11 * HOUR] });
         let record = SourceRecords::of_activity(store)
@@ -291,7 +290,7 @@ mod tests {
     #[tokio::test]
     async fn silence_notifications_are_kept_in_order_while_the_workers_are_down() {
         let (work, _directory) = processor(Declaration::default());
-        let worker = work.backlog_worker().unwrap();
+        let worker = work.backlog_worker();
         let store = &*worker.runtime.backlog.store;
         for (last_event_at, now) in [(0, 1), (0, 11), (12, 12), (12, 22), (23, 23)] {
             is_silent(store, last_event_at, now).await;

@@ -1,12 +1,11 @@
 //! Stores incidents, so that all workers together report each one once.
 //!
 //! An incident is a key record without entries, at a destination that does not exist. That gives it conditional writes and an
-//! index by time in every parking store, without a migration. It adds nothing to the totals, so no worker drains it.
+//! index by time in every parking store. It adds nothing to the totals, so no worker drains it.
 
 use hookgate_delivery::clock::wall_ms;
 use hookgate_delivery::parking::ParkingError;
 use hookgate_delivery::parking::backlog::record::{BacklogId, KeyRecord};
-use hookgate_delivery::parking::backlog::settings::BacklogSettings;
 use hookgate_delivery::parking::backlog::store::{BacklogStore, BacklogWrite, KeyChange};
 use hookgate_interfaces::reserved::ReservedKey;
 use serde::{Deserialize, Serialize};
@@ -36,7 +35,7 @@ pub(super) struct Incident<'a> {
 
 impl<'a> Incident<'a> {
     pub async fn read(store: &'a dyn BacklogStore, key: &str) -> Result<Self, ParkingError> {
-        let id = BacklogId::new(key, &ReservedKey::incidents_with(key).encode());
+        let id = BacklogId::new(key, &ReservedKey::Incidents.encode());
         let record = store.record(&id).await?;
         let state = record
             .as_ref()
@@ -104,16 +103,9 @@ pub(super) async fn replace_record(
 pub(super) async fn due_incidents(
     store: &dyn BacklogStore,
 ) -> Result<Vec<(u64, String)>, ParkingError> {
-    let mut incidents = Vec::new();
-    for destination in [
-        ReservedKey::Incidents,
-        ReservedKey::LimitIncidents,
-        ReservedKey::SilenceIncidents,
-    ] {
-        incidents.extend(store.due(&destination.encode(), MAX_INCIDENTS).await?);
-    }
-    incidents.sort_by_key(|(due, _)| *due);
-    Ok(incidents)
+    store
+        .due(&ReservedKey::Incidents.encode(), MAX_INCIDENTS)
+        .await
 }
 
 /// Records that a source has begun or ceased to reject deliveries. Returns `false` if the call is to be repeated later.
@@ -179,7 +171,6 @@ async fn report(
         (Some((stage, _)), true) if incident.due_at() > now => {
             Ok(stage == IncidentStage::Pending || incident.due_at() > now + MAX_FAILURE_GAP)
         }
-        (_, true) if !BacklogSettings::read(store).await?.is_enabled => Ok(true),
         (_, true) => {
             let notification = Notification {
                 owner: notification.tenant.clone(),

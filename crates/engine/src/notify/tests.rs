@@ -18,7 +18,7 @@ async fn stage(store: &dyn BacklogStore, key: &str) -> IncidentStage {
 #[tokio::test]
 async fn a_paused_destination_is_not_reported_as_recovered() {
     let (work, _directory) = processor(Declaration::default());
-    let worker = work.backlog_worker().unwrap();
+    let worker = work.backlog_worker();
     let routing = work.routing.load_full();
     let store = &*worker.runtime.backlog.store;
     let key = ReservedKey::DestinationIncident("app").encode();
@@ -58,7 +58,7 @@ async fn a_paused_destination_is_not_reported_as_recovered() {
 async fn a_rejecting_source_is_reported_again_only_after_its_incident_has_ended() {
     const INCIDENT_KEY: &str = "(source)acme/orders";
     let (work, _directory) = processor(Declaration::default());
-    let worker = work.backlog_worker().unwrap();
+    let worker = work.backlog_worker();
     let routing = work.routing.load_full();
     let store = &*worker.runtime.backlog.store;
     let report = |is_rejecting| report_source(store, "acme", "orders", is_rejecting);
@@ -82,7 +82,7 @@ async fn a_rejecting_source_is_reported_again_only_after_its_incident_has_ended(
 async fn incidents_continue_after_the_clock_was_set_back() {
     for initial in [IncidentStage::Pending, IncidentStage::Open] {
         let (work, _directory) = processor(Declaration::default());
-        let worker = work.backlog_worker().unwrap();
+        let worker = work.backlog_worker();
         let routing = work.routing.load_full();
         let store = &*worker.runtime.backlog.store;
         let key = ReservedKey::DestinationIncident("app").encode();
@@ -118,9 +118,9 @@ async fn incidents_continue_after_the_clock_was_set_back() {
 }
 
 #[tokio::test]
-async fn a_limit_is_reported_once_and_hidden_from_earlier_releases() {
+async fn a_limit_is_reported_once() {
     let (work, _directory) = processor(Declaration::default());
-    let worker = work.backlog_worker().unwrap();
+    let worker = work.backlog_worker();
     let store = &*worker.runtime.backlog.store;
     for expected in [IncidentStage::Pending, IncidentStage::Reported] {
         let usage = ReportedUsage {
@@ -134,13 +134,13 @@ async fn a_limit_is_reported_once_and_hidden_from_earlier_releases() {
             .await
             .unwrap();
     }
-    assert_eq!(store.due("(incidents)", 1).await.unwrap(), []);
+    assert_eq!(store.due("(incidents)", 9).await.unwrap().len(), 1);
 }
 
 #[tokio::test]
 async fn only_the_notifications_about_a_deleted_tenant_are_erased() {
     let (work, _directory) = processor(Declaration::default());
-    let worker = work.backlog_worker().unwrap();
+    let worker = work.backlog_worker();
     let backlog = &worker.runtime.backlog;
     let mut group = String::new();
     for (at, tenant) in (1..).zip(["acme", "beta", "acme"]) {

@@ -1,12 +1,10 @@
 //! Attempts to deliver one event to one destination, until it succeeds or must be parked.
 
-mod age_record;
 mod single;
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use age_record::AgeRecord;
 use hookgate_delivery::backoff::CONFLICT_BACKOFF;
 use hookgate_delivery::clock;
 use hookgate_delivery::destination::{Deliver, Destination};
@@ -15,9 +13,9 @@ use hookgate_delivery::log_target;
 use hookgate_delivery::outcome::{Failure, FailureCause};
 use hookgate_delivery::parking::backlog::record::FailureHistory;
 use hookgate_delivery::parking::{FailureRecord, Parking};
-use hookgate_delivery::retries::{NextStep, RETENTION_PREFIX, Retries, expiry_message};
+use hookgate_delivery::retries::{NextStep, Retries, expiry_message};
 use hookgate_message::{Message, Received, tenant_version};
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
 use super::report::unattempted_failure_at;
 use super::{Processor, Waiting, WorkLease};
@@ -31,19 +29,11 @@ use crate::routing::tenant::{TenantMode, held_backlog};
 /// limit.
 const MAX_ERROR_BYTES: usize = 16 << 10;
 
-/// The interval at which a waiting event checks whether the queue will soon delete it, until the retention is known.
-const RETENTION_CHECK_INTERVAL: Duration = Duration::from_secs(1);
-
-/// How long a failure must last before an event is parked because of the queue's retention.
-const MIN_FAILURE_DURATION: Duration = Duration::from_mins(10);
-
 /// Where an event comes from.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Origin {
-    /// The first receive of its message.
+    /// Its message.
     Queue,
-    /// A later receive of its message. The event may have failed before.
-    Redelivery,
     /// An entry of a backlog, which stores the event's failures itself.
     Backlog,
     /// The retry of a parked key.
@@ -103,8 +93,6 @@ struct AttemptSeries<'a, D, P> {
     event: &'a Received<'a>,
     message: &'a Message,
     retries: Retries,
-    /// Whether the event has no entry yet, and gets one if it keeps failing.
-    is_from_queue: bool,
     origin: Origin,
     /// Whether an outage had parked the event before.
     has_expired: bool,
@@ -117,8 +105,6 @@ struct AttemptSeries<'a, D, P> {
     first_at: u64,
     /// The error of the latest attempt before this series, or nothing.
     error: String,
-    /// The stored copy of the event's age, if the age must outlast this receive.
-    record: Option<AgeRecord<'a, P>>,
 }
 
 impl Selection<'_> {
@@ -127,7 +113,7 @@ impl Selection<'_> {
         self,
         work: &Processor<D, P>,
         event: &Received<'_>,
-        mut origin: Origin,
+        origin: Origin,
         lease: &impl WorkLease,
     ) -> AttemptResult {
         let name = self.name;
@@ -139,8 +125,6 @@ impl Selection<'_> {
             match self.run_series(work, &active, event, origin, lease).await {
                 Ok(()) => return Ok(()),
                 Err(SeriesEnd::Undelivered(reason)) => return Err(reason),
-                // As after a restart, the count of attempts starts again and the stored age continues.
-                Err(SeriesEnd::Replaced) if origin == Origin::Queue => origin = Origin::Redelivery,
                 Err(SeriesEnd::Replaced) => {}
             }
         }
@@ -175,8 +159,6 @@ impl Selection<'_> {
             None => {}
         }
         let destination = &active.destination;
-        let is_from_queue = matches!(origin, Origin::Queue | Origin::Redelivery);
-        let has_record = is_from_queue && destination.call.max_age().is_some();
         let mut series = AttemptSeries {
             work,
             name,
@@ -189,23 +171,13 @@ impl Selection<'_> {
             filters,
             filters_digest,
             retries: Retries::new(&destination.breaker, origin == Origin::Replay),
-            is_from_queue: is_from_queue && work.is_backlog_enabled(),
             origin,
             has_expired: history.is_some_and(|history| history.latest.is_expiry()),
             first_at: clock::wall_ms(),
             error: String::new(),
-            record: has_record
-                .then(|| AgeRecord::new(&*work.parking, &work.telemetry, event, name)),
         };
         if origin == Origin::Probe {
             series.retries.yield_probe();
-        }
-        if origin == Origin::Redelivery
-            && let Some(record) = &mut series.record
-            && let Some((first_at, age)) = Box::pin(record.load()).await
-        {
-            series.first_at = first_at;
-            series.retries.start_clock(age, &destination.breaker);
         }
         if origin == Origin::Backlog
             && let Some(FailureHistory {
@@ -216,19 +188,11 @@ impl Selection<'_> {
             (series.first_at, series.error) = (latest.first_at, latest.error.clone());
             series.retries = Retries::restore(saved, &destination.breaker, series.time_paused());
         }
-        let result = tokio::select! {
+        tokio::select! {
             biased;
             result = series.run(lease) => result,
             never = cache.expire_parsed_body() => never,
-        };
-        match (&result, &series.record) {
-            (Err(SeriesEnd::Undelivered(Undelivered::Cancelled) | SeriesEnd::Replaced), _) => {
-                Box::pin(series.save_age()).await;
-            }
-            (_, Some(record)) if record.exists() => Box::pin(record.remove()).await,
-            _ => {}
         }
-        result
     }
 }
 
@@ -264,7 +228,6 @@ impl<D: Deliver, P: Parking> AttemptSeries<'_, D, P> {
             end = self.wait_for_reload(error) => Err(end),
             // Time in a backlog alone parks nothing: the destination must still be failing.
             () = self.retries.expired(destination), if has_failed || destination.breaker.is_open() => Err(self.expire(error)),
-            () = self.wait_until_retention_nearly_ends(lease) => Err(self.expire_before_deletion(error)),
         }
     }
 
@@ -328,9 +291,6 @@ impl<D: Deliver, P: Parking> AttemptSeries<'_, D, P> {
                 NextStep::Retry(_) | NextStep::Park => return Err(self.end_with_failure(error)),
                 NextStep::Expire => return Err(self.expire(&error)),
             }
-            if self.is_save_due() {
-                Box::pin(self.save_age()).await;
-            }
         }
     }
 
@@ -346,37 +306,11 @@ impl<D: Deliver, P: Parking> AttemptSeries<'_, D, P> {
 
     /// Stores and logs the pause that a response has caused.
     fn report_pause(&self, error: &str) {
-        if let Some(runtime) = &self.work.backlog {
-            runtime.refresh.notify_one();
-        }
+        self.work.backlog.refresh.notify_one();
         tracing::error!(
             target: log_target::EVENTS, destination = self.name, error,
             "a destination is paused: its events wait for `hookgate destinations resume`"
         );
-    }
-
-    /// Completes when the event is still waiting for a failing HTTP destination in the last tenth of the queue's
-    /// retention period. The queue would soon delete the event, whereas a parked event is kept.
-    async fn wait_until_retention_nearly_ends(&self, lease: &impl WorkLease) {
-        let breaker = &self.destination.breaker;
-        let mut interval = RETENTION_CHECK_INTERVAL;
-        while self.destination.call.max_age().is_some() {
-            if let Some(failing) = breaker.time_open().max(self.retries.age(breaker))
-                && let Some(retention) = Box::pin(lease.retention()).await
-            {
-                let age = clock::wall_ms().saturating_sub(self.event.context.received_at);
-                // An old event is not parked for a brief failure.
-                if Duration::from_millis(age) >= retention / 10 * 9
-                    && failing >= MIN_FAILURE_DURATION.min(retention / 10)
-                {
-                    return;
-                }
-                interval =
-                    (retention / 100).clamp(RETENTION_CHECK_INTERVAL / 10, MIN_FAILURE_DURATION);
-            }
-            sleep(interval).await;
-        }
-        std::future::pending::<()>().await;
     }
 
     /// Returns how the series ends if reloads have removed or replaced its destination, or changed its routes.
@@ -386,12 +320,11 @@ impl<D: Deliver, P: Parking> AttemptSeries<'_, D, P> {
             return None;
         }
         let tenant = self.event.tenant;
-        if self.work.is_backlog_enabled()
-            && self
-                .work
-                .routing
-                .known_mode(tenant, tenant_version(self.message))
-                != Some(TenantMode::Deliver)
+        if self
+            .work
+            .routing
+            .known_mode(tenant, tenant_version(self.message))
+            != Some(TenantMode::Deliver)
         {
             return Some(SeriesEnd::Undelivered(Undelivered::RoutesChanged));
         }
@@ -416,34 +349,6 @@ impl<D: Deliver, P: Parking> AttemptSeries<'_, D, P> {
                 return end;
             }
             reloaded.await;
-        }
-    }
-
-    fn expire_before_deletion(&self, error: &str) -> SeriesEnd {
-        self.work.telemetry.expired(self.name);
-        let error = if error.is_empty() {
-            "the destination is failing or paused"
-        } else {
-            error
-        };
-        self.end_with_failure(format!("{RETENTION_PREFIX}{error}"))
-    }
-
-    /// Returns whether to save the age now, so that it survives a crash. Brief failures cost no write.
-    fn is_save_due(&self) -> bool {
-        let age_threshold = self.destination.call.max_age().map(|max_age| max_age / 100);
-        self.record.as_ref().is_some_and(|record| !record.exists())
-            && self.retries.age(&self.destination.breaker) >= age_threshold
-    }
-
-    /// Does nothing with a backlog, to which a failing event moves with its age.
-    async fn save_age(&mut self) {
-        if self.work.is_backlog_enabled() {
-            return;
-        }
-        let breaker = &self.destination.breaker;
-        if let (Some(record), Some(age)) = (&mut self.record, self.retries.age(breaker)) {
-            record.save(self.first_at, age, breaker.is_paused()).await;
         }
     }
 
@@ -481,14 +386,8 @@ impl<D: Deliver, P: Parking> AttemptSeries<'_, D, P> {
     /// Returns the total time for which the destination or the tenant has been paused, in milliseconds, as the parking store has
     /// it.
     fn time_paused(&self) -> u64 {
-        let snapshot = self
-            .work
-            .backlog
-            .as_ref()
-            .map(|runtime| runtime.backlog.snapshot.load());
-        snapshot.map_or(0, |snapshot| {
-            let total = |name: &str| snapshot.settings.pause(name).total(clock::wall_ms());
-            total(self.name) + total(&held_backlog(self.event.tenant))
-        })
+        let snapshot = self.work.backlog.backlog.snapshot.load();
+        let total = |name: &str| snapshot.settings.pause(name).total(clock::wall_ms());
+        total(self.name) + total(&held_backlog(self.event.tenant))
     }
 }

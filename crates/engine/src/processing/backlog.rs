@@ -5,10 +5,11 @@
 //! | `dispatch` | Passes an event from the queue to all of its destinations or their backlogs |
 //! | `patience` | Decides when an event has waited too long for a destination |
 //! | `entry` | Builds the entries of a routed event |
+//! | `add` | Adds an event from the queue to a backlog |
 //! | `scheduler` | Finds a destination's due keys, and limits how many are in progress |
 //! | `drain` | Delivers the entries of one key |
 //! | `turn`, `settle` | Attempt one entry, and store the result |
-//! | `held` | Routes the events of a tenant that was paused or unknown |
+//! | `held` | Routes the events of the held backlog, and resumes its parked keys |
 //! | `expired` | Resumes the keys that an outage has parked |
 //! | `route_rules` | Decides what a change of the routes means for stored entries |
 //! | `handover` | Moves entries to the destinations that replace theirs |
@@ -18,6 +19,7 @@
 //! | `monitor` | Polls the store for pauses and for backlogs that other workers have started |
 //! | `pause` | Keeps the circuit breakers and the stored pauses in step |
 
+mod add;
 mod clearance;
 pub(crate) mod dispatch;
 mod drain;
@@ -41,9 +43,10 @@ use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
 use arc_swap::ArcSwap;
 use hookgate_delivery::event::Event;
+use hookgate_delivery::parking::KEYS_PAGE_SIZE;
 use hookgate_delivery::parking::backlog::Backlog;
 use hookgate_delivery::parking::backlog::record::BacklogId;
-use hookgate_delivery::parking::{KEYS_PAGE_SIZE, Parking};
+use hookgate_delivery::parking::backlog::store::BacklogStore;
 use scheduler::{Drains, KEYS_PER_SLOT};
 use tokio::sync::{Notify, mpsc, oneshot};
 use tokio_util::sync::CancellationToken;
@@ -102,18 +105,14 @@ pub struct BacklogRuntime {
     writing: Arc<FairBudget>,
     messages: WeakMap<SharedMessage>,
     load: patience::WorkerLoad,
-    /// For the keys whose checks an earlier release keeps erasing: the digest of the routes, and the first position that
-    /// has not been reviewed.
-    reviewed: tokio::sync::Mutex<HashMap<BacklogId, (u64, String)>>,
 }
 
 impl BacklogRuntime {
-    /// Returns `None` if the store has no backlog.
-    pub fn of(parking: &impl Parking, limits: &Limits) -> Option<Arc<Self>> {
+    pub(super) fn new(store: Arc<dyn BacklogStore>, limits: &Limits) -> Arc<Self> {
         let (sender, receiver) = mpsc::channel(KEYS_PAGE_SIZE);
-        Some(Arc::new(Self {
+        Arc::new(Self {
             retries: (sender, receiver.into()),
-            backlog: Backlog::new(parking.backlog()?.0),
+            backlog: Backlog::new(store),
             space: OnceLock::new(),
             limits: limits.clone(),
             tasks: TaskTracker::new(),
@@ -124,7 +123,6 @@ impl BacklogRuntime {
             poll_requests: tokio::sync::Mutex::default(),
             refreshing: tokio::sync::Mutex::default(),
             drains: Mutex::default(),
-            reviewed: tokio::sync::Mutex::default(),
             unsaved_holds: Mutex::default(),
             attempting: FairBudget::new(
                 limits.max_bytes,
@@ -139,10 +137,10 @@ impl BacklogRuntime {
             ),
             messages: WeakMap::default(),
             load: patience::WorkerLoad::new(limits.max_in_flight),
-        }))
+        })
     }
 
-    /// Reserves the space to copy a held or parked event to the backlogs of `destinations`. Returns `None` if the event must
+    /// Reserves the space to copy a held event to the backlogs of `destinations`. Returns `None` if the event must
     /// wait. A single copy never waits, because it replaces the original.
     pub(crate) fn reserve_copies(
         &self,
@@ -180,7 +178,7 @@ impl Drop for AbortTasks<'_> {
     }
 }
 
-/// A worker that has a backlog.
+/// A worker, as the tasks of its backlog share it.
 pub(crate) struct BacklogWorker<D, P> {
     pub work: Arc<super::Processor<D, P>>,
     pub runtime: Arc<BacklogRuntime>,

@@ -168,7 +168,7 @@ impl LargeBodies {
         self.kept_bodies.is_none() && event.attribute(KEPT_ATTRIBUTE).is_some()
     }
 
-    /// Returns an event as a new backlog entry or parked event must hold it.
+    /// Returns an event as a new backlog entry must hold it.
     pub async fn keep<'a>(&self, event: &'a Event) -> Result<Cow<'a, Event>, KeepError> {
         match self.kept_bodies.as_ref().filter(|_| event.is_large()) {
             Some(kept_bodies) => Box::pin(kept_bodies.keep(event)).await.map(Cow::Owned),
@@ -178,7 +178,7 @@ impl LargeBodies {
     }
 
     /// See [`KeptBodies::delete`].
-    pub(super) async fn delete_kept(&self, event: &Event, location: Option<(&str, &str)>) {
+    pub(super) async fn delete_kept(&self, event: &Event, location: (&str, &str)) {
         if let Some(kept_bodies) = &self.kept_bodies {
             kept_bodies.delete(event, location).await;
         }

@@ -2,11 +2,10 @@
 //!
 //! A gateway may know a tenant's settings before this worker does. The worker therefore refreshes its copy if the event was
 //! accepted with a later version, or if the copy has no route for the event. If it cannot, or the tenant is paused or
-//! unknown, the event moves to the tenant's [`held_backlog`]. The later events of its key follow it until that is empty.
+//! unknown, the event moves to the tenant's held backlog. The later events of its key follow it until that is empty.
 //! The same happens to the events in a tenant's new queue while its previous queue may still have earlier ones, and to an
 //! event without a route while the configuration file has a change that is not applied.
 
-use std::borrow::Cow;
 use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, OnceLock};
@@ -27,7 +26,7 @@ use crate::pending_reload::PendingReload;
 use crate::routing::erased_accounts::ErasedAccounts;
 use crate::routing::moves::QueueMoves;
 use crate::routing::route::SYSTEM_NAME;
-use crate::routing::tenant::{TenantMode, held_backlog, is_held};
+use crate::routing::tenant::{TenantMode, is_held};
 use crate::routing::{ActiveDestination, Routing};
 
 /// Applies the current settings of the named tenant. The result is `false` if they cannot be read.
@@ -40,11 +39,6 @@ pub(crate) fn source_of(event: &Event) -> (&str, &str) {
         .trim_start_matches('/')
         .split_once('/')
         .unwrap_or_default()
-}
-
-/// Returns whether an event with this progress has been added to its tenant's backlog, which stands for all destinations.
-pub(crate) fn has_been_held(event: &Event, done: &[String]) -> bool {
-    !done.is_empty() && done.contains(&held_backlog(source_of(event).0))
 }
 
 /// The routing of a running worker, which reloads and the management API replace.
@@ -120,7 +114,7 @@ impl<D: Deliver> LiveRouting<D> {
         backlog: Option<&str>,
     ) -> Option<TenantMode> {
         let (tenant, source) = source_of(event);
-        let is_unrouted = backlog.is_none_or(|name| is_held_backlog(name, tenant));
+        let is_unrouted = backlog.is_none_or(is_held_backlog);
         if let Some(pending) = self.pending_reload.get()
             && is_unrouted
             && !self.has_route(event)
@@ -134,7 +128,7 @@ impl<D: Deliver> LiveRouting<D> {
         let version = tenant_version(&event.message);
         let routes_may_be_stale = version.is_some_and(|version| {
             let routing = self.load();
-            let is_unknown = |name| routing.get(name).is_none() && name != held_backlog(tenant);
+            let is_unknown = |name| routing.get(name).is_none() && !is_held_backlog(name);
             let would_park = || {
                 !routing.has_route(tenant, source, event.kind()) || backlog.is_some_and(is_unknown)
             };
@@ -224,7 +218,7 @@ impl<D: Deliver> LiveRouting<D> {
     /// moving to another queue.
     pub(crate) fn is_owner_held(&self, destination: &str) -> bool {
         let awaits_move = |(tenant, _)| {
-            is_held_backlog(destination, tenant) && self.moves.waiting_epoch(tenant).is_some()
+            is_held_backlog(destination) && self.moves.waiting_epoch(tenant).is_some()
         };
         is_held(self.load().owning_tenant(destination))
             || destination.split_once('/').is_some_and(awaits_move)
@@ -236,8 +230,10 @@ impl<D: Deliver> LiveRouting<D> {
         let routing = self.load();
         routing.is_known_destination(name)
             || name.split_once('/').is_some_and(|(tenant, _)| {
-                is_held_backlog(name, tenant)
-                    && (self.refresh.get().is_none() || routing.file_tenants.contains(tenant))
+                is_held_backlog(name)
+                    && (self.refresh.get().is_none()
+                        || tenant.is_empty()
+                        || routing.file_tenants.contains(tenant))
             })
     }
 
@@ -315,17 +311,6 @@ impl<D: Deliver> LiveRouting<D> {
                 .map(|is_current| is_current == Some(true))
         };
         self.switches.reposition(event, &self.moves, refresh).await;
-    }
-
-    /// Returns the event with its position among the events that are parked for all destinations.
-    pub(super) fn with_position<'a>(&self, event: &'a Event) -> Cow<'a, Event> {
-        match self.guarded_position(event) {
-            Some(sequence) => Cow::Owned(Event {
-                sequence,
-                ..event.clone()
-            }),
-            None => Cow::Borrowed(event),
-        }
     }
 
     /// Returns whether a destination is unchanged, and its tenant is neither paused nor deleted.

@@ -6,27 +6,19 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use hookgate_delivery::broker::RETRY_DELAY;
 use hookgate_delivery::destination::Deliver;
 use hookgate_delivery::event::Event;
 use hookgate_delivery::log_target;
+use hookgate_delivery::parking::backlog::held::has_been_held;
 use hookgate_delivery::parking::backlog::key::AddReason;
-use hookgate_delivery::parking::backlog::record::KeyRecord;
 use hookgate_delivery::parking::backlog::store::KeyLookup;
-use hookgate_delivery::parking::{FailureRecord, Parking, is_finished};
-use hookgate_interfaces::reserved::ReservedKey;
-use tokio::time::sleep;
+use hookgate_delivery::parking::{FailureRecord, Parking};
 
-use super::attempts::Origin;
-use super::backlog::dispatch::DispatchMode;
+use super::backlog::dispatch::{DispatchMode, DispatchProgress};
 use super::backlog::patience::PendingMessages;
-use super::live_routing::{has_been_held, source_of};
-use super::parked::KeyParker;
-use super::report::{done_label, skip_unmatched};
-use super::without_backlog::owed_record::lost_route_failure;
-use super::without_backlog::{DeliveryResult, SerialDelivery};
-use super::{Processor, WorkError, WorkLease, WorkOutcome};
-use crate::routing::tenant::{TenantMode, held_backlog};
+use super::report::skip_unmatched;
+use super::{Processor, WorkError, WorkLease, WorkOutcome, owed};
+use crate::routing::tenant::TenantMode;
 
 /// The delivery of one event.
 pub(crate) struct Delivery<'a, D, P, H> {
@@ -36,89 +28,40 @@ pub(crate) struct Delivery<'a, D, P, H> {
 }
 
 impl<D: Deliver, P: Parking, H: WorkLease + Send + 'static> Delivery<'_, D, P, H> {
-    /// Delivers or stores the event, after which its message may be acknowledged. `last_receive` is set if the queue will
-    /// not deliver the message again. The event is then stored without an attempt: in the backlog, or else parked with
-    /// that failure.
+    /// Delivers or stores the event, after which its message may be acknowledged. If the queue will not deliver the message
+    /// again, the event is stored without an attempt.
     pub async fn run(
         &self,
-        last_receive: Option<FailureRecord>,
+        is_last_receive: bool,
         pending: PendingMessages,
     ) -> Result<WorkOutcome, WorkError> {
         let Self { work, event, lease } = *self;
 
-        // 1. Read the key's records and the event's progress. If the key is parked for all destinations, store the event there.
-        let Some(mut lookup) = self.look_up_or_append_parked().await? else {
-            return Ok(WorkOutcome::Parked);
-        };
-        let mut has_progress = !lookup.done.is_empty();
+        // 1. Read the key's records and the event's progress.
+        let store = work.store();
+        let lookup = (store.retry(event.group(), &**lease, || store.look_up(event))).await?;
 
-        // 2. Set the event aside if its tenant is paused, unknown or deleted, if it has lost a route, or if it is skipped.
+        // 2. Set the event aside if it has been routed before, if it must be held or discarded, or if it is skipped.
         if self.may_be_set_aside(&lookup)
             && let Some(outcome) = Box::pin(self.set_aside(&lookup)).await?
         {
             return Ok(outcome);
         }
 
-        // 3. Route the event. At all of its destinations concurrently, attempt it or add it to the backlog. While the backlog
-        //    is off, only add it to the backlogs that its key still has.
-        if let Some(worker) = work.backlog_worker()
-            && let Some(mode) = self.dispatch_mode(&lookup, last_receive.is_some(), pending)
-        {
-            let progress = match worker.dispatch(event, &lookup, &mode, lease).await? {
-                Ok(progress) => progress,
-                Err(failed) => return self.park(failed, lookup.done).await,
-            };
-            has_progress |= progress.is_recorded;
-            if !matches!(mode, DispatchMode::ExistingOnly) {
-                return Ok(self.complete(progress.label(), progress.done, has_progress));
-            }
-            lookup.done = progress.done;
-        }
-
-        // 4. Without a backlog, deliver to the remaining destinations in turn. A failure parks the key for all of them.
-        if let Some(failed) = last_receive.filter(|_| !is_finished(&lookup.done)) {
-            return self.park(failed, lookup.done).await;
-        }
-        let serial = SerialDelivery {
-            work,
-            lease: &**lease,
+        // 3. Route the event. At all of its destinations concurrently, attempt it or add it to the backlog.
+        let mode = if is_last_receive {
+            DispatchMode::Add(AddReason::Waiting(Duration::ZERO, None))
+        } else {
+            DispatchMode::Attempt(pending)
         };
-        match Box::pin(serial.deliver_from_queue(event, lookup.done, self.origin())).await? {
-            DeliveryResult::Done {
-                at,
-                is_recorded: is_noted,
-                is_filtered,
-            } => Ok(self.complete(done_label(&at, is_filtered), at, has_progress || is_noted)),
-            DeliveryResult::Dead(failed, done) => self.park(failed, done).await,
+        match work
+            .backlog_worker()
+            .dispatch(event, &lookup, &mode, lease)
+            .await?
+        {
+            Ok(progress) => Ok(self.complete(progress, !lookup.done.is_empty())),
+            Err(failed) => Box::pin(self.hold(&lookup, Some(failed))).await,
         }
-    }
-
-    /// Reads what the store has about an event and its key. If the key is parked for all destinations, stores the event
-    /// behind the key's other events and returns `None`.
-    async fn look_up_or_append_parked(&self) -> Result<Option<KeyLookup>, WorkError> {
-        let Self { work, event, lease } = *self;
-        let store = work.store();
-        let key = event.group();
-        let look_up_key = || store.look_up(event);
-        if let Some(runtime) = &work.backlog {
-            if !runtime.loaded.is_cancelled() {
-                let loaded = lease
-                    .cancellation()
-                    .run_until_cancelled(runtime.loaded.cancelled());
-                loaded.await.ok_or(WorkError::Stopping)?;
-            }
-            let lookup = store.retry(key, &**lease, look_up_key).await?;
-            if !lookup.may_be_parked {
-                return Ok(Some(lookup));
-            }
-        }
-        if Box::pin(self.parker().append_if_parked(event)).await? {
-            return Ok(None);
-        }
-        // The retry of the key has just ended, and may have added its events to backlogs.
-        Ok(Some(
-            Box::pin(store.retry(key, &**lease, look_up_key)).await?,
-        ))
     }
 
     /// Returns `false` if [`Self::set_aside`] would certainly do nothing, which saves most events an allocation.
@@ -130,113 +73,84 @@ impl<D: Deliver, P: Parking, H: WorkLease + Send + 'static> Delivery<'_, D, P, H
             || !self.work.routing.has_route(self.event)
     }
 
-    /// Parks, holds, discards or skips an event that is not to be routed now.
+    /// Stores, holds, discards or skips an event that is not to be routed now.
     async fn set_aside(&self, lookup: &KeyLookup) -> Result<Option<WorkOutcome>, WorkError> {
-        let Self { work, event, lease } = *self;
+        let Self { work, event, .. } = *self;
         let done = &lookup.done;
-        let read = || lost_route_failure(work, event, done);
+        let held = lookup.records.iter().find(|record| record.is_held());
+        if has_been_held(done) {
+            if let Some(record) = held {
+                Box::pin(work.backlog_worker().record_again(record, event)).await;
+            }
+            work.telemetry.event("backlogged");
+            let at = done.clone();
+            return Ok(Some(WorkOutcome { at, is_noted: true }));
+        }
+        if held.is_some_and(|record| !record.is_waiting()) {
+            return self.hold(lookup, None).await.map(Some);
+        }
         if event.receives > 1
-            && let Some(failed) = work.store().retry(event.group(), &**lease, read).await?
+            && let Some(outcome) = Box::pin(self.add_if_owed(lookup)).await?
         {
-            return self.park(failed, done.clone()).await.map(Some);
+            return Ok(Some(outcome));
         }
-        let Some(at) = self.hold_or_discard(lookup).await? else {
-            return Ok(work
-                .routing
+        match work.routing.event_mode(event, None).await {
+            Some(TenantMode::Deliver) if held.is_none() => Ok((work.routing)
                 .should_skip(event, done)
-                .then(|| skip_unmatched(&work.telemetry, event)));
-        };
-        let is_held = !at.is_empty();
-        work.telemetry
-            .event(if is_held { "backlogged" } else { "dropped" });
-        Ok(Some(WorkOutcome::Done {
-            is_noted: is_held || !done.is_empty(),
-            at,
-        }))
+                .then(|| skip_unmatched(&work.telemetry, event))),
+            Some(TenantMode::Discard) => {
+                work.telemetry.event("dropped");
+                Ok(Some(WorkOutcome {
+                    at: Vec::new(),
+                    is_noted: !done.is_empty(),
+                }))
+            }
+            Some(TenantMode::Deliver | TenantMode::Hold) | None => {
+                self.hold(lookup, None).await.map(Some)
+            }
+        }
     }
 
-    /// Returns `None` if an event can be routed now. Otherwise holds or discards it, and returns its new progress, which is
-    /// empty if it was discarded. While the backlog is off, a held event waits here.
-    pub(super) async fn hold_or_discard(
-        &self,
-        lookup: &KeyLookup,
-    ) -> Result<Option<Vec<String>>, WorkError> {
+    /// Adds the event to the backlogs of the destinations that it is [`owed`] to, if there are any.
+    async fn add_if_owed(&self, lookup: &KeyLookup) -> Result<Option<WorkOutcome>, WorkError> {
         let Self { work, event, lease } = *self;
-        if has_been_held(event, &lookup.done) {
-            return Ok(Some(lookup.done.clone()));
+        let backlog = &work.backlog.backlog;
+        let read = || owed::read(backlog, event);
+        let destinations = work.store().retry(event.group(), &**lease, read).await?;
+        if destinations.is_empty() {
+            return Ok(None);
         }
-        let follows_held = lookup.records.iter().any(KeyRecord::is_held);
-        while !is_finished(&lookup.done) {
-            match work.routing.event_mode(event, None).await {
-                Some(TenantMode::Deliver) if !follows_held => break,
-                Some(TenantMode::Discard) => return Ok(Some(Vec::new())),
-                Some(TenantMode::Deliver | TenantMode::Hold) | None => {}
-            }
-            if let Some(worker) = work
-                .backlog_worker()
-                .filter(|_| follows_held || work.is_backlog_enabled())
-            {
-                let mode = DispatchMode::Held(held_backlog(source_of(event).0));
-                let progress = Box::pin(worker.dispatch(event, lookup, &mode, lease)).await?;
-                return Ok(progress.ok().map(|progress| progress.done));
-            }
-            lease
-                .cancellation()
-                .run_until_cancelled(sleep(RETRY_DELAY))
-                .await
-                .ok_or(WorkError::Stopping)?;
-        }
-        Ok(None)
+        let mode = DispatchMode::Owed(destinations);
+        let worker = work.backlog_worker();
+        let Ok(progress) = worker.dispatch(event, lookup, &mode, lease).await? else {
+            return Ok(None);
+        };
+        owed::forget(backlog, event).await;
+        Ok(Some(self.complete(progress, true)))
     }
 
-    /// Returns `None` if the event concerns no backlog.
-    fn dispatch_mode(
+    /// Adds the event to the held backlog. With `failed`, it parks its key there.
+    async fn hold(
         &self,
         lookup: &KeyLookup,
-        is_last_receive: bool,
-        pending: PendingMessages,
-    ) -> Option<DispatchMode> {
-        if is_finished(&lookup.done) {
-            None
-        } else if !self.work.is_backlog_enabled() {
-            (!lookup.records.is_empty()).then_some(DispatchMode::ExistingOnly)
-        } else if is_last_receive {
-            Some(DispatchMode::Add(AddReason::Waiting(Duration::ZERO, None)))
-        } else {
-            Some(DispatchMode::Attempt(self.origin(), pending))
-        }
-    }
-
-    fn origin(&self) -> Origin {
-        if self.event.receives > 1 {
-            Origin::Redelivery
-        } else {
-            Origin::Queue
-        }
-    }
-
-    fn parker(&self) -> KeyParker<'_, D, P, H> {
-        KeyParker {
-            work: self.work,
-            lease: self.lease,
-        }
-    }
-
-    async fn park(
-        &self,
-        failed: FailureRecord,
-        done: Vec<String>,
+        failed: Option<FailureRecord>,
     ) -> Result<WorkOutcome, WorkError> {
-        Box::pin(self.parker().park(self.event, failed, done)).await
+        let worker = self.work.backlog_worker();
+        let at = Box::pin(worker.hold(self.event, lookup, failed, &**self.lease)).await?;
+        Ok(WorkOutcome { at, is_noted: true })
     }
 
-    /// Counts an event that has reached the destinations `at`, or their backlogs.
-    fn complete(&self, label: &'static str, at: Vec<String>, is_noted: bool) -> WorkOutcome {
+    /// Counts an event that has reached its destinations or their backlogs.
+    fn complete(&self, progress: DispatchProgress, had_record: bool) -> WorkOutcome {
+        let label = progress.label();
         self.work.telemetry.event(label);
         if label == "dropped" {
             self.work.telemetry.history.dropped_by_routes(self.event);
         }
-        WorkOutcome::Done { at, is_noted }
+        WorkOutcome {
+            at: progress.done,
+            is_noted: had_record || progress.is_recorded,
+        }
     }
 }
 
@@ -251,32 +165,16 @@ pub(crate) async fn record_acknowledgement<D: Deliver, P: Parking>(
     if is_deleted && event.is_large() {
         Box::pin(work.large.mark_finished(event)).await;
     }
-    let parking = &work.parking;
     let key = event.idempotency_key();
-    let result = match &outcome {
-        WorkOutcome::Parked if is_deleted => {
-            let mut result = parking
-                .acknowledged(&work.routing.with_position(event))
-                .await;
-            // An event that is parked without an attempt may have records from an earlier receive.
-            if event.receives > 1 {
-                for record in [
-                    ReservedKey::FailureAge(key),
-                    ReservedKey::OwedDestinations(key),
-                ] {
-                    result = result.and(parking.forget(&record.encode()).await);
-                }
-            }
-            result
-        }
-        WorkOutcome::Done { at, .. } if !is_deleted => parking.progress(key, at).await,
-        WorkOutcome::Done { is_noted: true, .. } => work.store().write_progress(key, &[]).await,
-        WorkOutcome::Parked | WorkOutcome::Done { .. } => Ok(()),
+    let result = if !is_deleted {
+        work.parking.progress(key, &outcome.at).await
+    } else if outcome.is_noted {
+        work.store().write_progress(key, &[]).await
+    } else {
+        Ok(())
     };
-    if let WorkOutcome::Done { at, .. } = &outcome
-        && (is_deleted || result.is_ok())
-    {
-        for name in at {
+    if is_deleted || result.is_ok() {
+        for name in &outcome.at {
             work.items().finish(event, name).await;
         }
     }

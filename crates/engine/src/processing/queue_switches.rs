@@ -26,7 +26,7 @@ pub(crate) struct QueueSwitches(ArcSwap<BTreeMap<String, Vec<u64>>>);
 
 impl QueueSwitches {
     /// Replaces the times with those in the store's settings.
-    pub fn load(&self, settings: Option<&BTreeMap<String, String>>) {
+    pub fn load(&self, settings: &BTreeMap<String, String>) {
         let parse = |(name, value): (&String, &String)| {
             let times = value.split(',').filter_map(|time| time.parse().ok());
             Some((
@@ -34,9 +34,8 @@ impl QueueSwitches {
                 times.collect(),
             ))
         };
-        self.0.store(Arc::new(
-            settings.into_iter().flatten().filter_map(parse).collect(),
-        ));
+        self.0
+            .store(Arc::new(settings.iter().filter_map(parse).collect()));
     }
 
     /// Adds a switch to the store, unless it has that one or a later one.
@@ -114,7 +113,7 @@ mod tests {
     #[tokio::test]
     async fn an_event_without_the_epoch_precedes_a_move_only_if_the_control_store_confirms_it() {
         let switches = QueueSwitches::default();
-        switches.load(Some(&[("switches:acme".into(), "1000".into())].into()));
+        switches.load(&[("switches:acme".into(), "1000".into())].into());
         let assignment = QueueAssignment {
             current: QueuePeriod {
                 queue: Some("separate".into()),

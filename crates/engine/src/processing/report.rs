@@ -90,7 +90,7 @@ pub(super) fn report_failed_again(telemetry: &Telemetry, event: &Event, failed: 
 pub(crate) fn skip_unmatched(telemetry: &Telemetry, event: &Event) -> WorkOutcome {
     telemetry.history.unmatched(event, "");
     telemetry.event("filtered");
-    WorkOutcome::Done {
+    WorkOutcome {
         at: Vec::new(),
         is_noted: false,
     }

@@ -24,7 +24,7 @@ const RETRY_DELAY: Duration = Duration::from_secs(10);
 
 pub(super) struct StoreAccess<'a, P> {
     pub parking: &'a P,
-    pub backlog: Option<&'a Backlog>,
+    pub backlog: &'a Backlog,
     pub large: &'a LargeBodies,
     pub telemetry: &'a Telemetry,
 }
@@ -99,28 +99,14 @@ impl<P: Parking> StoreAccess<'_, P> {
             .ok_or(error)
     }
 
-    /// Reads an event's progress record, and its key's records in the backlog if the store has one.
+    /// Reads an event's progress record, and its key's records.
     pub async fn look_up(&self, event: &Event) -> Result<KeyLookup, ParkingError> {
-        match self.backlog {
-            Some(backlog) => {
-                backlog
-                    .store
-                    .lookup(event.group(), event.idempotency_key())
-                    .await
-            }
-            None => Ok(KeyLookup {
-                done: self.parking.done(event.idempotency_key()).await?,
-                ..KeyLookup::default()
-            }),
-        }
+        let store = &self.backlog.store;
+        store.lookup(event.group(), event.idempotency_key()).await
     }
 
-    /// Replaces a progress record, in a batch if possible. An empty list deletes the record.
+    /// Replaces a progress record as part of a batch. An empty list deletes the record.
     pub async fn write_progress(&self, key: &str, progress: &[String]) -> Result<(), ParkingError> {
-        match self.backlog.filter(|backlog| backlog.is_enabled()) {
-            Some(backlog) => backlog.progress(key, progress).await,
-            None if progress.is_empty() => self.parking.forget(key).await,
-            None => self.parking.progress(key, progress).await,
-        }
+        self.backlog.progress(key, progress).await
     }
 }

@@ -1,8 +1,7 @@
 //! Moves dead letters to the parking store, so that operators find all failed events in one place.
 //!
 //! When the queue moves a message to the dead-letter queue, later events of the same key overtake it. To prevent that,
-//! a message moves to the backlog on its last receive, while it still blocks the later events. Without a backlog it is
-//! parked. A message that reaches the
+//! a message moves to the backlog on its last receive, while it still blocks the later events. A message that reaches the
 //! dead-letter queue anyway is inserted at the correct position among its key's parked events.
 
 use std::collections::HashMap;
@@ -10,24 +9,23 @@ use std::collections::HashMap;
 use hookgate_delivery::broker::{Broker, Pulled, RETRY_DELAY};
 use hookgate_delivery::destination::Deliver;
 use hookgate_delivery::event::Event;
-use hookgate_delivery::log_target;
+use hookgate_delivery::parking::backlog::held::{HeldEvent, has_been_held};
 use hookgate_delivery::parking::backlog::key::AddReason;
 use hookgate_delivery::parking::backlog::parked::ParkedScope;
+use hookgate_delivery::parking::backlog::store::KeyLookup;
 use hookgate_delivery::parking::kept::KeepError;
 use hookgate_delivery::parking::view::ParkedView;
-use hookgate_delivery::parking::{FailureRecord, Parking, ParkingError, is_finished};
+use hookgate_delivery::parking::{FailureRecord, Parking, ParkingError};
+use hookgate_delivery::{guard, log_target};
 use hookgate_message::Received;
 use tokio::time::sleep;
 
 use super::Engine;
-use crate::processing::WorkOutcome;
 use crate::processing::backlog::BacklogWorker;
 use crate::processing::backlog::entry::RoutedEvent;
-use crate::processing::live_routing::has_been_held;
-use crate::processing::parked::park;
 use crate::processing::pipeline::record_acknowledgement;
 use crate::processing::report::{report_parked, skip_unmatched, unattempted_failure};
-use crate::processing::without_backlog::owed_record::lost_route_failure;
+use crate::processing::{WorkOutcome, owed};
 use crate::routing::changes::without;
 use crate::routing::tenant::TenantMode;
 
@@ -37,27 +35,12 @@ const MIN_RECEIVES_TO_PARK: u32 = 5;
 /// The maximum number of keys for which the position of the latest dead letter is cached.
 const MAX_CACHED_POSITIONS: usize = 1_000;
 
-fn unacknowledged_failure(event: &Event, then: &str) -> FailureRecord {
-    let attempts = event.receives;
-    let error = format!("received {attempts} times and never acknowledged: {then}");
-    FailureRecord {
-        attempts,
-        ..unattempted_failure(error)
-    }
-}
-
 impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
-    /// Returns a failure record if this is the message's last receive before it would move to the dead-letter queue.
-    pub(super) async fn last_receive_failure(&self, event: &Event) -> Option<FailureRecord> {
-        if event.receives < MIN_RECEIVES_TO_PARK
-            || (self.dead.is_none() && !self.work.is_backlog_enabled())
-        {
-            return None;
-        }
-        let is_last = u64::from(event.receives) >= self.broker.max_receives().await?;
-        is_last.then(|| {
-            unacknowledged_failure(event, "it was parked before later events could overtake it")
-        })
+    /// Returns whether this is the message's last receive before it would move to the dead-letter queue.
+    pub(super) async fn is_last_receive(&self, event: &Event) -> bool {
+        event.receives >= MIN_RECEIVES_TO_PARK
+            && (self.broker.max_receives().await)
+                .is_some_and(|max| u64::from(event.receives) >= max)
     }
 
     /// Moves messages from the dead-letter queue to the parking store until the worker stops.
@@ -119,28 +102,31 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
         event: &mut Event,
         after: Option<String>,
     ) -> Result<WorkOutcome, KeepError> {
-        let parking = &*self.work.parking;
-        let parked_for_all = ParkedView::for_all(&*self.work.parking);
-        let done = parking.done(event.idempotency_key()).await?;
-        let is_parked = parked_for_all.key(event.group()).await?.is_some();
+        let store = &self.work.backlog.backlog.store;
+        let KeyLookup { records, done } =
+            store.lookup(event.group(), event.idempotency_key()).await?;
+        let is_parked = records.iter().any(|it| it.is_held() && !it.is_waiting());
         let mode = self.work.routing.event_mode(event, None).await;
-        if mode == Some(TenantMode::Discard) || has_been_held(event, &done) {
-            return Ok(WorkOutcome::Done {
+        if mode == Some(TenantMode::Discard) || has_been_held(&done) {
+            return Ok(WorkOutcome {
                 is_noted: !done.is_empty(),
                 at: done,
             });
         }
-        let lost_routes = lost_route_failure(&self.work, event, &done).await?;
-        if lost_routes.is_none() && mode.is_some() && self.work.routing.should_skip(event, &done) {
+        let backlog = self.work.backlog_worker();
+        let owed = owed::read(&backlog.runtime.backlog, event).await?;
+        let owed: Vec<_> = owed.into_iter().map(|(name, _)| name).collect();
+        if owed.is_empty() && mode.is_some() && self.work.routing.should_skip(event, &done) {
             return Ok(skip_unmatched(&self.work.telemetry, event));
         }
-        let failure_record = lost_routes
-            .unwrap_or_else(|| unacknowledged_failure(event, "it came by the dead-letter queue"));
-        if let Some(backlog) = self
-            .work
-            .backlog_worker()
-            .filter(|_| mode.is_some() && self.work.is_backlog_enabled())
-            && !is_finished(&done)
+        let attempts = event.receives;
+        let mut failure_record = FailureRecord {
+            attempts,
+            ..unattempted_failure(format!(
+                "received {attempts} times and never acknowledged: it came by the dead-letter queue"
+            ))
+        };
+        if mode.is_some()
             && !is_parked
             && let Some(at) = park_at_destinations(
                 &backlog,
@@ -148,38 +134,55 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
                 after.clone(),
                 &failure_record,
                 done.clone(),
+                &owed,
             )
             .await?
         {
-            return Ok(WorkOutcome::Done { at, is_noted: true });
+            return Ok(WorkOutcome { at, is_noted: true });
         }
-        event.sequence = match self.work.routing.guarded_position(event) {
+        let owed: Vec<_> = owed.iter().map(String::as_str).collect();
+        failure_record.keep_owed(&without(&owed, &done));
+        let kept_event = self.work.large.keep(event).await?.into_owned();
+        let held = HeldEvent::new(kept_event, &records, &done, Some(failure_record.clone()));
+        let HeldEvent {
+            id,
+            record,
+            mut new,
+            done,
+        } = held;
+        new.position = match record
+            .as_ref()
+            .and_then(|it| backlog.guarded_position(it, event))
+        {
             Some(position) => position,
-            None => find_position(&parked_for_all, event, after).await?,
+            None => find_position(&*self.work.parking, &id.destination, event, after).await?,
         };
-        if !is_finished(&done) {
-            let kept_event = self.work.large.keep(event).await?;
-            park(
-                parking,
-                &self.work.telemetry,
-                &kept_event,
-                failure_record,
-                done,
-            )
-            .await?;
-        }
-        Ok(WorkOutcome::Parked)
+        new.is_guarded = new.position.starts_with(guard::POSITION_PREFIX);
+        new.entry.event.sequence.clone_from(&new.position);
+        let mut key = backlog.runtime.backlog.key(id, record);
+        key.add(&mut new, Some(&done)).await?;
+        report_parked(&self.work.telemetry, event, &failure_record);
+        self.work.telemetry.event("parked");
+        backlog
+            .correct_history(key.id(), &new.position, event)
+            .await;
+        event.sequence = new.position;
+        Ok(WorkOutcome {
+            at: done,
+            is_noted: true,
+        })
     }
 }
 
 /// Parks a dead letter for each of its destinations that is not in `done`, and sets its `sequence` to the lowest of its
-/// positions. Returns the new `done`, or `None` if the event has no route.
+/// positions. `owed` replaces the routes unless it is empty. Returns the new `done`, or `None` if the event has no route.
 async fn park_at_destinations<D: Deliver, P: Parking>(
     backlog: &BacklogWorker<D, P>,
     event: &mut Event,
     after: Option<String>,
     failed: &FailureRecord,
     mut done: Vec<String>,
+    owed: &[String],
 ) -> Result<Option<Vec<String>>, KeepError> {
     let work = &backlog.work;
     let message = event.whole();
@@ -187,7 +190,12 @@ async fn park_at_destinations<D: Deliver, P: Parking>(
     let Ok(received) = &Received::read_unresolved(&message) else {
         return Ok(None);
     };
-    let Some(routed) = &routing.filter_once(received, event) else {
+    let routed = if owed.is_empty() {
+        routing.filter_once(received, event)
+    } else {
+        Some(routing.selected_earlier(received, owed))
+    };
+    let Some(routed) = &routed else {
         return Ok(None);
     };
     let mut positions = Vec::new();
@@ -209,8 +217,7 @@ async fn park_at_destinations<D: Deliver, P: Parking>(
             AddReason::Failed(failed.clone()),
         );
         if !new_entry.is_guarded {
-            let entries = ParkedView::new(&*work.parking, ParkedScope::Destination(name));
-            new_entry.position = find_position(&entries, event, after.clone()).await?;
+            new_entry.position = find_position(&*work.parking, name, event, after.clone()).await?;
             new_entry
                 .entry
                 .event
@@ -237,10 +244,12 @@ async fn park_at_destinations<D: Deliver, P: Parking>(
 /// letters. The position is therefore `A.B`, where `A` is the sequence number of the last parked event that the gateway
 /// received earlier, and `B` is the dead letter's sequence number.
 async fn find_position(
-    parked: &ParkedView<'_, impl Parking>,
+    parking: &impl Parking,
+    backlog: &str,
     letter: &Event,
     after: Option<String>,
 ) -> Result<String, ParkingError> {
+    let parked = ParkedView::new(parking, ParkedScope::Destination(backlog));
     let mut preceding_position = after.clone();
     let received_at = letter.received_at();
     let is_same_event = |event: &Event| event.idempotency_key() == letter.idempotency_key();

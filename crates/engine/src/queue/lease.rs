@@ -220,8 +220,4 @@ impl<B: Broker> WorkLease for Lease<B> {
     async fn is_valid(&self) -> bool {
         self.is_held() && !self.cancellation.is_cancelled()
     }
-
-    async fn retention(&self) -> Option<Duration> {
-        self.broker.retention_period().await
-    }
 }

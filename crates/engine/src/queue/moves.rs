@@ -191,10 +191,7 @@ impl<'a> MoveWatcher<'a> {
             .overview()
             .await
             .inspect_err(|_| *quiet = Duration::ZERO)?;
-        let latest = settings
-            .settings
-            .unwrap_or_default()
-            .remove(&setting_name(tenant));
+        let latest = settings.settings.get(&setting_name(tenant));
         let latest = latest.and_then(|at| at.parse::<u64>().ok()).unwrap_or(0);
         // A time far in the future is from before the clock was set back.
         if wall_ms().abs_diff(latest) > milliseconds(self.quiet_period) {

@@ -1,7 +1,6 @@
 //! Redelivers the events of parked keys that are marked for retry. A limited number of keys are retried concurrently.
 //! Each key is retried in order and by only one worker.
 
-mod operator_keys;
 mod queues;
 mod scan_schedule;
 
@@ -9,39 +8,26 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
-use std::time::Duration;
 
 use hookgate_delivery::broker::{Broker, RETRY_DELAY};
 use hookgate_delivery::clock::wall_ms;
 use hookgate_delivery::destination::Deliver;
 use hookgate_delivery::log_target;
 use hookgate_delivery::parking::backlog::parked::ParkedScope;
-use hookgate_delivery::parking::backlog::record::{BacklogId, BacklogState, RetryRate};
+use hookgate_delivery::parking::backlog::record::{BacklogId, BacklogState, KeyRecord};
 use hookgate_delivery::parking::view::ParkedView;
-use hookgate_delivery::parking::{KEYS_PAGE_SIZE, KeyState, Parking, ParkingError, lease_duration};
+use hookgate_delivery::parking::{KEYS_PAGE_SIZE, ParkedTotals, Parking, ParkingError};
 use hookgate_message::MAX_MESSAGE;
-use operator_keys::OperatorKeys;
 use queues::RetryQueues;
 use scan_schedule::{ScanResult, ScanSchedule};
 use tokio::sync::{Mutex, mpsc};
 use tokio::task::JoinSet;
-use tokio::time::{Instant, sleep};
-use tokio_util::sync::CancellationToken;
+use tokio::time::sleep;
 
 use super::Engine;
 use crate::processing::backlog::expired::ProbeChoice;
 use crate::processing::backlog::scheduler::DrainReason;
 use crate::processing::rate::RateSchedule;
-use crate::processing::unpark::ParkedRetry;
-use crate::processing::without_backlog::unrouted::{ParkingCauses, resume_keys};
-use crate::processing::{WorkError, WorkLease};
-use crate::telemetry::Telemetry;
-
-/// The interval for polling the parked keys of a store that has no backlog.
-const POLL_INTERVAL: Duration = Duration::from_millis(500);
-
-/// How long after reading an event it may be attempted without checking the parking store again.
-const RECHECK_AFTER: Duration = Duration::from_millis(100);
 
 impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
     /// Retries parked keys until the worker stops.
@@ -81,19 +67,8 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
                     let shared_schedule = Arc::clone(&shared_schedule);
                     let key = id.clone();
                     let task = tasks.spawn(async move {
-                        match engine
-                            .work
-                            .backlog_worker()
-                            .filter(|_| !key.destination.is_empty())
-                        {
-                            Some(backlog) => {
-                                Box::pin(
-                                    backlog.drain_key(key, DrainReason::Retry(&shared_schedule)),
-                                )
-                                .await;
-                            }
-                            None => Box::pin(engine.retry(key.key, shared_schedule)).await,
-                        }
+                        let reason = DrainReason::Retry(&shared_schedule);
+                        Box::pin(engine.work.backlog_worker().drain_key(key, reason)).await;
                     });
                     running_retries.insert(task.id(), id);
                 }
@@ -108,86 +83,59 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
     }
 
     async fn next_own_retry(&self) -> Option<BacklogId> {
-        self.work
-            .backlog
-            .as_ref()?
-            .retries
-            .1
-            .lock()
-            .await
-            .recv()
-            .await
+        self.work.backlog.retries.1.lock().await.recv().await
     }
 
-    /// Waits until it is known whether the backlog is on, and which destinations are paused.
+    /// Waits until it is known which destinations are paused.
     pub(super) async fn wait_for_settings(&self) {
-        if let Some(runtime) = &self.work.backlog {
-            runtime.loaded.cancelled().await;
-        }
+        self.work.backlog.loaded.cancelled().await;
     }
 
     async fn scan_forever(&self, found: &mpsc::Sender<BacklogId>) {
         let routing_version = || self.work.routing.load().version;
         let mut schedule = ScanSchedule::new(routing_version());
-        let mut causes = ParkingCauses::default();
         loop {
-            let result = self.scan_parked_keys(found, &mut causes).await;
+            let result = self.scan_parked_keys(found).await;
             if let Err(error) = &result {
                 if let Some(line) = self.work.telemetry.parking_error_permit("keys") {
                     tracing::error!(target: log_target::WORKER, %error, left_out = line.suppressed, "parked keys cannot be read");
                 }
                 sleep(RETRY_DELAY).await;
             }
-            match &self.work.backlog {
-                Some(runtime) => {
-                    let store = &*runtime.backlog.store;
-                    schedule.wait(store, result.ok(), routing_version).await;
-                }
-                None => sleep(POLL_INTERVAL).await,
-            }
+            let store = &*self.work.backlog.backlog.store;
+            schedule.wait(store, result.ok(), routing_version).await;
         }
     }
 
-    /// Scans all parked keys, sends those that can continue to `found`, and updates the parking metrics. The destination
-    /// is empty for a key that is parked for all destinations.
+    /// Scans all parked keys, sends those that can continue to `found`, and updates the parking metrics.
     async fn scan_parked_keys(
         &self,
         found: &mpsc::Sender<BacklogId>,
-        causes: &mut ParkingCauses,
     ) -> Result<ScanResult, ParkingError> {
         let parked = ParkedView::new(&*self.work.parking, ParkedScope::Everything);
-        let backlog = self.work.backlog_worker();
-        let backlog = backlog.as_ref();
-        let stopped_keys = &Mutex::new(Vec::new());
-        let operator_keys = &Mutex::new(OperatorKeys::default());
+        let backlog = &self.work.backlog_worker();
+        let operator_totals = &Mutex::new(ParkedTotals::default());
         let probes = &Mutex::new(ProbeChoice::default());
         let has_found = &AtomicBool::new(false);
         let send_for_retry = &|id| {
             has_found.store(true, Relaxed);
             found.send(id)
         };
-        let totals = parked.survey(|group, parts| async move {
-            match &parts.for_all {
-                Some(key) if key.state == KeyState::Retry => {
-                    let _ = send_for_retry(BacklogId::new(&group, "")).await;
-                }
-                Some(key) => stopped_keys.lock().await.push((group.clone(), key.since)),
-                None => {}
-            }
+        let totals = parked.survey(|mut parts| async move {
             for record in &parts.records {
                 if record.state == BacklogState::Retry
-                    || backlog.is_some_and(|backlog| {
-                        backlog.may_resume(record, &parts.records)
-                            || backlog.has_outage_ended(record)
-                    })
+                    || backlog.may_resume(record, &parts.records)
+                    || backlog.has_outage_ended(record)
+                    || backlog.may_continue(record)
                 {
                     let _ = send_for_retry(record.id.clone()).await;
-                } else if backlog.is_some_and(|backlog| backlog.may_probe(record)) {
+                } else if backlog.may_probe(record) {
                     probes.lock().await.offer(&record.id);
                 }
             }
-            let mut operator_keys = operator_keys.lock().await;
-            operator_keys.add(group, parts, &self.work.routing.load());
+            parts.records.retain(|record| self.needs_operator(record));
+            let mut totals = operator_totals.lock().await;
+            *totals = parts.combined().iter().fold(*totals, ParkedTotals::with);
         });
         let totals = totals.await?;
         // Probes can go on indefinitely, so they do not count as work that speeds up the scans.
@@ -196,147 +144,20 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
             let _ = found.send(id).await;
         }
         self.work.telemetry.parked(totals, wall_ms());
-        let stopped_keys = std::mem::take(&mut *stopped_keys.lock().await);
-        let has_more = Box::pin(resume_keys(&self.work, stopped_keys, causes)).await;
-        let operator_keys = std::mem::take(&mut *operator_keys.lock().await);
-        let operator_totals = operator_keys.totals(causes, has_more.is_err());
-        self.work
-            .telemetry
-            .set_operator_parked(operator_totals, wall_ms());
+        let operator_totals = *operator_totals.lock().await;
+        (self.work.telemetry).set_operator_parked(operator_totals, wall_ms());
         Ok(ScanResult {
             totals,
-            has_work: has_more? || has_found.load(Relaxed),
+            has_work: has_found.load(Relaxed),
         })
     }
 
-    /// Retries a key's events in order, for as long as this worker holds the lease on the key.
-    async fn retry(self: Arc<Self>, group: String, shared: Arc<RateSchedule>) {
-        let key_schedule = RateSchedule::default();
-        while !self.work.stop.is_cancelled() {
-            match Box::pin(self.retry_first(&group, &key_schedule, &shared)).await {
-                Ok(true) => {}
-                Ok(false) => return,
-                Err(error @ WorkError::Stopping) => {
-                    return tracing::warn!(target: log_target::WORKER, %error, key = group, "the retry of a key stopped");
-                }
-                Err(WorkError::Parking(error)) => {
-                    if let Some(line) = self.work.telemetry.parking_error_permit("retry") {
-                        tracing::warn!(target: log_target::WORKER, %error, key = group, left_out = line.suppressed, "the retry of a key stopped");
-                    }
-                    return;
-                }
-            }
-        }
-    }
-
-    /// Retries a key's first event. Returns whether to continue with the next event.
-    async fn retry_first(
-        &self,
-        group: &str,
-        key_schedule: &RateSchedule,
-        shared: &RateSchedule,
-    ) -> Result<bool, WorkError> {
-        let parking = &*self.work.parking;
-        let started_at = Instant::now();
-        let Some(key) = parking.take(group, wall_ms()).await? else {
-            return Ok(false);
-        };
-        let Some(first) = ParkedView::for_all(parking).first(group).await? else {
-            return Ok(false);
-        };
-        let lease = Arc::new(RetryLease {
-            parking: Arc::clone(&self.work.parking),
-            telemetry: Arc::clone(&self.work.telemetry),
-            group: group.to_owned(),
-            sequence: first.event.sequence.clone(),
-            since: started_at,
-            cancellation: self.work.stop.child_token(),
-        });
-        let rate = RetryRate {
-            per_second: key.rate,
-            is_shared: key.shares_rate,
-        };
-        let attempt = async {
-            let line = if key.shares_rate {
-                shared
-            } else {
-                key_schedule
-            };
-            // A backlog applies the rate itself.
-            let paced_rate = if self.work.is_backlog_enabled() {
-                0
-            } else {
-                key.rate
-            };
-            lease
-                .cancellation
-                .run_until_cancelled(line.wait_for_turn(paced_rate))
-                .await
-                .ok_or(WorkError::Stopping)?;
-            let retry = ParkedRetry {
-                work: &self.work,
-                lease: &lease,
-            };
-            retry.run(first, rate).await
-        };
-        tokio::select! {
-            biased;
-            goes_on = attempt => goes_on,
-            never = lease.keep_renewing() => never,
-        }
-    }
-}
-
-/// A lease on the first event of a parked key. The lease is lost when the event is removed, the retry is stopped, or
-/// another worker takes over the key.
-struct RetryLease<P> {
-    parking: Arc<P>,
-    telemetry: Arc<Telemetry>,
-    group: String,
-    sequence: String,
-    since: Instant,
-    cancellation: CancellationToken,
-}
-
-impl<P: Parking> RetryLease<P> {
-    /// Renews the lease, and cancels `cancellation` if the lease has been lost. Returns `false` if the parking store fails.
-    async fn renew(&self) -> bool {
-        let first = match self.parking.take(&self.group, wall_ms()).await {
-            Ok(Some(_)) => ParkedView::for_all(&*self.parking).first(&self.group).await,
-            lost => lost.map(|_| None),
-        };
-        match &first {
-            Ok(Some(first)) if first.event.sequence == self.sequence => {}
-            Ok(_) => self.cancellation.cancel(),
-            Err(error) => {
-                if let Some(line) = self.telemetry.parking_error_permit("lease") {
-                    tracing::warn!(
-                        target: log_target::WORKER,
-                        %error, key = self.group, left_out = line.suppressed,
-                        "the retry lease on a key could not be renewed yet"
-                    );
-                }
-            }
-        }
-        first.is_ok()
-    }
-
-    /// Renews the lease periodically, so that no other worker takes over the key during a long attempt.
-    async fn keep_renewing(&self) -> ! {
-        loop {
-            sleep(lease_duration() / 3).await;
-            self.renew().await;
-        }
-    }
-}
-
-impl<P: Parking> WorkLease for RetryLease<P> {
-    fn cancellation(&self) -> &CancellationToken {
-        &self.cancellation
-    }
-
-    async fn is_valid(&self) -> bool {
-        (self.since.elapsed() < RECHECK_AFTER || self.renew().await)
-            && !self.cancellation.is_cancelled()
+    /// Returns whether a parked record counts for the operator's alarms, because no tenant of the management API can retry it.
+    fn needs_operator(&self, record: &KeyRecord) -> bool {
+        let routing = self.work.routing.load();
+        (routing.owning_tenant(&record.id.destination)).is_none_or(|tenant| {
+            record.is_held()
+                && !record.concerns_only(&tenant.destinations.keys().cloned().collect::<Vec<_>>())
+        })
     }
 }

@@ -53,7 +53,6 @@ struct QueueState {
     /// The errors to return from the next `hide` or `delete` calls, keyed by receipt handle.
     injected_errors: BTreeMap<&'static str, Vec<BrokerError>>,
     max_in_flight: usize,
-    retention: Option<Duration>,
 }
 
 impl QueueState {
@@ -156,10 +155,6 @@ impl Broker for FakeBroker {
         Ok(())
     }
 
-    async fn retention_period(&self) -> Option<Duration> {
-        self.state().retention
-    }
-
     async fn delete(&self, receipt: &str) -> Result<(), BrokerError> {
         let mut state = self.state();
         state.check_receipt(receipt)?;
@@ -241,8 +236,6 @@ struct TestEngine {
     stop: CancellationToken,
     limits: Limits,
     names: Vec<&'static str>,
-    /// False to run as with a store that has no backlog.
-    has_backlog: bool,
     directory: tempfile::TempDir,
 }
 
@@ -266,7 +259,6 @@ impl TestEngine {
                 drain: Duration::from_secs(30),
             },
             names: vec!["orders"],
-            has_backlog: true,
             directory,
         }
     }
@@ -288,14 +280,13 @@ impl TestEngine {
                 most: Duration::from_millis(50),
             },
         );
-        let mut work = Processor::new(
+        let work = Processor::new(
             routing,
             Arc::clone(&self.parking),
             Arc::new(telemetry),
             self.stop.clone(),
             &self.limits,
         );
-        work.backlog.take_if(|_| !self.has_backlog);
         Engine::new(
             self.queue.clone(),
             Some(self.dead.clone()),

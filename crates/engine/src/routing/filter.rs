@@ -143,6 +143,24 @@ impl<D: Deliver> Routing<D> {
         }
     }
 
+    /// Returns the result of earlier routes, which selected `names`. The current filters have yet to run.
+    pub(crate) fn selected_earlier<'a>(
+        &self,
+        event: &Received<'_>,
+        names: impl IntoIterator<Item = &'a String>,
+    ) -> FilterResult<'a> {
+        let mut selected: Vec<_> = names.into_iter().map(String::as_str).collect();
+        selected.sort_unstable();
+        selected.dedup();
+        let mut undecided = selected.clone();
+        undecided.retain(|name| !self.filters(event, name).is_empty());
+        FilterResult {
+            selected,
+            excluded: Vec::new(),
+            undecided,
+        }
+    }
+
     /// Routes an event, and applies the filters that can be decided at once. Returns `None` if no route matches.
     pub fn filter(
         &self,

@@ -334,11 +334,8 @@ impl Fleet<'_> {
             .chain(FIXED_DESTINATIONS)
             .chain([HELD])
             .filter(is_parked);
-        let scopes = parked_destinations
-            .map(Some)
-            .chain((!contents.parked.is_empty()).then_some(None));
-        scopes
-            .map(|scope| Action::Command(CommandKind::Retry, scope))
+        parked_destinations
+            .map(|name| Action::Command(CommandKind::Retry, Some(name)))
             .collect()
     }
 
@@ -359,7 +356,7 @@ impl Fleet<'_> {
                     bucket.retain(|key, _| !key.starts_with(LARGE_PREFIX));
                 }
                 let contents = environment.store.contents();
-                if contents.records.is_empty() && contents.parked.is_empty() {
+                if contents.records.is_empty() {
                     return;
                 }
             }

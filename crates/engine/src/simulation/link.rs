@@ -82,10 +82,6 @@ impl Link {
 
 #[async_trait]
 impl StoreLink for Link {
-    fn process(&self) -> usize {
-        self.process
-    }
-
     async fn delay(&self) {
         self.transmit().await;
     }

@@ -99,8 +99,6 @@ metrics! {
     parking_lost: Gauge,
     /// Operations on the payload store that failed
     payload_errors: Counter,
-    /// 1 while events can move to the backlog
-    backlog_enabled: Gauge,
     /// Events in the backlog of a destination
     backlog_events: Family<DestinationLabels, Gauge>,
     /// How long the oldest event has been in the backlog of a destination

@@ -5,7 +5,6 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use hookgate_delivery::event::Event;
 use hookgate_delivery::parking::FailureRecord;
-use hookgate_interfaces::history::held_backlog;
 use hookgate_message::{METADATA_ONLY, Received};
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
@@ -86,8 +85,7 @@ impl NotificationFeed {
                     key: event.group().to_owned(),
                     event_id: event.id().to_owned(),
                     destination: failed.destination.clone(),
-                    is_unrouted: failed.has_no_route()
-                        && (!failed.was_routed() || failed.destination == held_backlog(tenant)),
+                    is_unrouted: failed.has_no_route() && !failed.was_routed(),
                     error: received.and_then(|event| error_excerpt(&failed.error, &event)),
                     at: hookgate_delivery::clock::wall_ms(),
                 });

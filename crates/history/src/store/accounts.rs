@@ -10,7 +10,6 @@ use hookgate_message::{Message, Name, Received, attribute};
 use uuid::Uuid;
 
 use super::HistoryStore;
-use super::activity::has_tables;
 use super::ranges::{self, ADD_ERASURE, Erasures, account_marker};
 use super::search::{EventSummary, Filter, MAX_PAGE, Order, Search};
 use crate::activity::Endpoint;
@@ -199,10 +198,7 @@ impl HistoryStore {
     fn delete_accounts(&mut self, condition: &str, values: &[hookgate_sql::Value]) -> Result<()> {
         let sql = format!("DELETE FROM {{health}} WHERE endpoint = $1 AND {condition}");
         self.transact(Access::Write, |database, _| {
-            if has_tables(database)? {
-                database.query(Scope::Catalog, &sql, values)?;
-            }
-            Ok(())
+            database.query(Scope::Catalog, &sql, values).map(drop)
         })
     }
 

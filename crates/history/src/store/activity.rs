@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use super::HistoryStore;
 use super::ranges::{Erasures, account_marker};
 use crate::activity::{Counts, Endpoint, Health, MINUTE, Tally, measure};
-use crate::database::{Access, Database, Row, Scope, row};
+use crate::database::{Access, Row, Scope, row};
 use crate::error::Result;
 use crate::key;
 use crate::record::Record;
@@ -81,10 +81,6 @@ pub struct EndpointHealth {
     pub name: String,
     /// The results.
     pub health: Health,
-}
-
-pub(super) fn has_tables(database: &mut dyn Database) -> Result<bool> {
-    database.has_table("health")
 }
 
 fn count_rows(tally: &Tally, is_erased: impl Fn(&str, u64) -> bool) -> Vec<Row> {
@@ -178,18 +174,8 @@ impl HistoryStore {
         self.write_activity(&tally)
     }
 
-    pub(super) fn create_activity_tables(&mut self) -> Result<()> {
-        if self.transact(Access::Read, |database, _| has_tables(database))? {
-            return Ok(());
-        }
-        self.transact(Access::Exclusive, |database, _| {
-            database.create(Scope::Catalog, include_str!("activity.sql"))
-        })
-    }
-
     /// Adds to the counts, so it must not be repeated after an error. Rows are written in the order of their keys.
     pub(crate) fn write_activity(&mut self, tally: &Tally) -> Result<()> {
-        self.create_activity_tables()?;
         let minutes = tally
             .0
             .values()
@@ -232,11 +218,7 @@ impl HistoryStore {
 
     pub(super) fn read_activity(&mut self, sql: &str, parameters: &Row) -> Result<Vec<Row>> {
         self.transact(Access::Read, |database, _| {
-            if has_tables(database)? {
-                database.query(Scope::Catalog, sql, &parameters.0)
-            } else {
-                Ok(Vec::new())
-            }
+            database.query(Scope::Catalog, sql, &parameters.0)
         })
     }
 

@@ -1,9 +1,7 @@
--- The counts and the latest results. These tables belong to no version of the catalog: a recorder adds them when it first
--- needs them, and releases without them ignore them. The empty tenant stands for all tenants, or for none.
+-- The counts and the latest results in the catalog. The empty tenant stands for all tenants, or for none.
 
 -- Each tenant has a fixed number of slots, which later periods reuse, so nothing needs to be removed.
--- `usage.rs` describes the rows whose tenant starts with a colon.
-CREATE TABLE IF NOT EXISTS {counts} (
+CREATE TABLE {counts} (
     tenant {text} NOT NULL,
     slot BIGINT NOT NULL,
     measure BIGINT NOT NULL,
@@ -12,7 +10,7 @@ CREATE TABLE IF NOT EXISTS {counts} (
     PRIMARY KEY (tenant, slot, measure)
 ) {clustered};
 
-CREATE TABLE IF NOT EXISTS {health} (
+CREATE TABLE {health} (
     tenant {text} NOT NULL,
     endpoint BIGINT NOT NULL, -- 0 for a source, 1 for a destination, 2 for an account
     name {text} NOT NULL,
@@ -24,4 +22,4 @@ CREATE TABLE IF NOT EXISTS {health} (
     is_circuit_open BIGINT NOT NULL,
     PRIMARY KEY (tenant, endpoint, name)
 ) {clustered};
-CREATE INDEX IF NOT EXISTS failing ON {health} (endpoint, failed_at) WHERE failed_at > succeeded_at;
+CREATE INDEX failing ON {health} (endpoint, failed_at) WHERE failed_at > succeeded_at;

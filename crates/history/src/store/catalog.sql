@@ -1,8 +1,9 @@
--- Version 1 of the catalog. Times are milliseconds since the Unix epoch.
+-- The tables of the catalog without which a history is damaged. Times are milliseconds since the Unix epoch.
+-- A change to any table of the catalog needs a step in the crate `migrate`.
 
--- `works_from` is the oldest version whose releases can use the store after this version has been applied.
+-- `works_from` is the oldest version whose releases can use the store.
 CREATE TABLE {schema_versions} (version BIGINT PRIMARY KEY, works_from BIGINT NOT NULL);
-INSERT INTO {schema_versions} VALUES (1, 1);
+INSERT INTO {schema_versions} VALUES (5, 5);
 
 -- A partition holds the records from its start to the next partition's. Each new partition has a higher id.
 CREATE TABLE {partitions} (id BIGINT PRIMARY KEY, start BIGINT NOT NULL UNIQUE, created_at BIGINT NOT NULL);

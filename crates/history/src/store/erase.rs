@@ -11,7 +11,7 @@ use super::partitions::last_time;
 use super::ranges::ADD_ERASURE;
 use super::search::Filter;
 use super::timeline::Lookup;
-use super::{COMMAND_TIMEOUT, HistoryStore, notifications, usage};
+use super::{COMMAND_TIMEOUT, HistoryStore, notifications};
 use crate::database::{Access, Database, Row, Scope, row};
 use crate::error::{HistoryError, Result};
 use crate::key;
@@ -173,15 +173,9 @@ impl HistoryStore {
                 Scope::Catalog,
                 &[(ADD_ERASURE, vec![row![end_key, Uuid::nil(), tenant, now]])],
             )?;
-            if database.has_table("health")? {
-                let sql = "DELETE FROM {counts} WHERE tenant = $1";
-                database.query(Scope::Catalog, sql, &row![&*usage::row_name(tenant)].0)?;
-                for sql in [
-                    "DELETE FROM {counts} WHERE tenant = $1",
-                    "DELETE FROM {health} WHERE tenant = $1",
-                ] {
-                    database.query(Scope::Catalog, sql, &[tenant.into()])?;
-                }
+            for table in ["{counts}", "{health}", "{tenant_usage}", "{cutoffs}"] {
+                let sql = format!("DELETE FROM {table} WHERE tenant = $1");
+                database.query(Scope::Catalog, &sql, &[tenant.into()])?;
             }
             Ok(())
         })?;

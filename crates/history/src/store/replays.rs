@@ -15,9 +15,6 @@ use job::{Renewal, Replay, ReplayProgress, ReplayRequest};
 const COLUMNS: &str =
     "id, created_at, cancelled_at, cancelled_by, finished_at, owner, renewed_at, request, progress";
 
-/// The schema version that added the jobs.
-const SINCE_VERSION: i64 = 2;
-
 /// The start of a job's request, which includes the name of its tenant.
 const REQUEST_START_SQL: &str = "substr(request, 1, 96)";
 
@@ -104,20 +101,12 @@ fn remove(database: &mut dyn Database, id: u64) -> Result<()> {
 }
 
 impl HistoryStore {
-    /// Fails if the store does not have the tables of the jobs yet.
-    fn check_replays(&self) -> Result<()> {
-        (self.version >= SINCE_VERSION)
-            .then_some(())
-            .ok_or(HistoryError::NotUpgraded)
-    }
-
     /// Runs a transaction on the tables of the jobs.
     fn in_catalog<T>(
         &mut self,
         access: Access,
         work: impl FnOnce(&mut dyn Database) -> Result<T>,
     ) -> Result<T> {
-        self.check_replays()?;
         self.database.begin(access)?;
         let result = work(&mut *self.database)?;
         self.database.commit().map(|()| result)
@@ -146,17 +135,12 @@ impl HistoryStore {
                 self.in_catalog(Access::Write, |database| remove(database, job.id))?;
             }
         }
-        // The index belongs to no schema version, and earlier releases ignore it.
-        let index = format!(
-            "CREATE INDEX IF NOT EXISTS replays_by_tenant ON {{replays}} ({REQUEST_START_SQL})"
-        );
         self.in_catalog(Access::Exclusive, |database| {
-            database.query(Scope::Catalog, &index, &[])?;
             insert(database, request, now, now)
         })
     }
 
-    /// Removes some of the jobs that ended before `cutoff`. The table `counts` must exist.
+    /// Removes some of the jobs that ended before `cutoff`.
     pub(super) fn expire_replays(&mut self, cutoff: u64) -> Result<()> {
         let sql = "SELECT id FROM {replays} WHERE id < $1 AND finished_at BETWEEN 1 AND $1 ORDER BY id LIMIT 200";
         let expired_rows = self.in_catalog(Access::Read, |database| {
@@ -205,9 +189,6 @@ impl HistoryStore {
 
     /// Cancels the jobs that a tenant has created itself, and hides them from any later tenant of the same name.
     pub(super) fn disown_replays(&mut self, tenant: &str, now: u64) -> Result<()> {
-        if self.check_replays().is_err() {
-            return Ok(());
-        }
         let jobs = self.tenant_replays(tenant, u64::MAX, u64::MAX)?;
         for Replay {
             id, mut request, ..
@@ -240,7 +221,6 @@ impl HistoryStore {
 
     /// Returns up to `limit` of the events at which a job has stopped a key, except those that the history no longer has.
     pub fn replay_failures(&mut self, id: u64, limit: u64) -> Result<Vec<ReplayFailure>> {
-        self.check_replays()?;
         let sql = "SELECT event, destination FROM {replay_stops} WHERE stop > $1 AND stop < $2 ORDER BY stop LIMIT $3";
         let (low, high) = items::job_range(id);
         let parameters = row![low, high, limit];

@@ -1,6 +1,4 @@
--- Version 2 adds the replay jobs to the catalog. Releases that support only version 1 ignore them and can still record,
--- but cannot read the payloads that version 2 writes.
-INSERT INTO {schema_versions} VALUES (2, 1);
+-- The replay jobs in the catalog.
 
 -- A job's row is also its audit record. 0 stands for a missing time or owner.
 CREATE TABLE {replays} (
@@ -15,6 +13,8 @@ CREATE TABLE {replays} (
     progress BYTEA NOT NULL -- JSON
 );
 CREATE INDEX unfinished_replays ON {replays} (id) WHERE finished_at = 0;
+-- The start of a request includes the name of its tenant.
+CREATE INDEX replays_by_tenant ON {replays} (substr(request, 1, 96));
 
 CREATE TABLE {replay_destinations} (
     replay BIGINT NOT NULL,

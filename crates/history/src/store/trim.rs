@@ -9,7 +9,6 @@ use std::time::Duration;
 use hookgate_process::clock::{Clock, millis};
 
 use super::HistoryStore;
-use super::activity::has_tables;
 use super::partitions::{MAX_SKEW_MS, PARTS_BY_AGE, Partition, Partitions};
 use super::usage::{self, Measurement, StoredUsage};
 use crate::database::Access;
@@ -132,11 +131,7 @@ impl HistoryStore {
     /// writers only briefly.
     pub(crate) fn trim(&mut self, limits: &TrimLimits, clock: &dyn Clock) -> Result<u64> {
         let started_at = clock.wall_ms();
-        if limits.is_urgent {
-            self.create_activity_tables()?;
-        } else if !self.transact(Access::Read, |database, _| has_tables(database))?
-            || self.is_being_trimmed(started_at)?
-        {
+        if !limits.is_urgent && self.is_being_trimmed(started_at)? {
             return Ok(0);
         }
         self.expire_replays(limits.retention.cutoff(started_at))?;

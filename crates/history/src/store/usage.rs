@@ -1,44 +1,30 @@
 //! Measures the space that each tenant uses, and stores the *cutoff* before which its records are removed.
-//!
-//! The values are rows of `counts` under names that no tenant can have, which earlier releases never read. A new table
-//! would make `pg_restore --clean` of an earlier dump fail.
-//!
-//! | `tenant` | `slot` | `measure` | `start` | `total` |
-//! |---|---|---|---|---|
-//! | `::TENANT` | 0 | 0 | The tenant's cutoff | |
-//! | `::TENANT` | A partition | 0 | The time of its oldest record there | The bytes of its records there |
-//! | `:` | 0 | 0 | The latest cutoff of any tenant | |
-//! | `:` | 0 | 1 | When a process last worked on trimming, or 0 if it has finished | |
-//! | `:` | 0 | 2 | | The highest id of a replay job that has expired |
-//! | `:` | A partition | 0 | When it was measured | Its size at that time |
-//! | `:` | A partition | 1 | | The most bytes of records that it has held |
 
 use std::collections::{BTreeMap, HashMap};
 
 use uuid::Uuid;
 
 use super::HistoryStore;
-use super::activity::has_tables;
 use super::partitions::{MAX_SKEW_MS, Partition, Partitions};
 use super::ranges::ADD_ERASURE;
 use crate::database::{Access, Database, Scope, row};
 use crate::error::Result;
 use crate::key;
 
-const ALL_TENANTS: &str = ":";
-const TENANT_PREFIX: &str = "::";
+/// The name under which the latest cutoff of any tenant is stored.
+const ALL_TENANTS: &str = "";
 
 /// How long other processes leave the trimming to one that has stopped making progress, in milliseconds.
 const TRIM_LEASE_MS: u64 = 30_000;
 
-const UPSERT_COUNT: &str = "INSERT INTO {counts} {values} ON CONFLICT (tenant, slot, measure)
-    DO UPDATE SET start = excluded.start, total = excluded.total";
+const SET_PARTITION_USAGE: &str = "INSERT INTO {partition_usage} AS p {values} ON CONFLICT (id) DO UPDATE
+    SET measured_at = excluded.measured_at, size = excluded.size,
+        peak_bytes = CASE WHEN excluded.peak_bytes > p.peak_bytes THEN excluded.peak_bytes ELSE p.peak_bytes END";
 
-const RAISE_COUNT: &str = "INSERT INTO {counts} AS c {values} ON CONFLICT (tenant, slot, measure)
-    DO UPDATE SET start = excluded.start, total = excluded.total WHERE excluded.start > c.start OR excluded.total > c.total";
+const RAISE_CUTOFF: &str = "INSERT INTO {cutoffs} AS c {values} ON CONFLICT (tenant)
+    DO UPDATE SET cutoff = excluded.cutoff WHERE excluded.cutoff > c.cutoff";
 
-const FORGET_PARTITION: &str =
-    "DELETE FROM {counts} WHERE tenant >= ':' AND tenant < ';' AND slot {key}";
+const FORGET_TENANT_USAGE: &str = "DELETE FROM {tenant_usage} WHERE partition_id {key}";
 
 /// The tenant, key and size of each event. The constants estimate the other columns and the indexes.
 const SELECT_EVENT_SIZES: &str = "
@@ -83,34 +69,38 @@ pub(super) struct StoredUsage {
 
 impl StoredUsage {
     pub fn read(database: &mut dyn Database) -> Result<Self> {
-        let sql = "SELECT tenant, slot, measure, start, total FROM {counts}
-            WHERE (tenant, slot, measure) > ($1, $2, $3) AND tenant < ';' ORDER BY tenant, slot, measure LIMIT 10000";
         let mut usage = Self::default();
-        let mut cursor = row![ALL_TENANTS, 0_i64, i64::MAX];
+        for row in database.query(
+            Scope::Catalog,
+            "SELECT tenant, cutoff FROM {cutoffs} WHERE tenant <> ''",
+            &[],
+        )? {
+            usage
+                .cutoffs
+                .insert(row.text(0)?.to_owned(), row.unsigned(1)?);
+        }
+        let sql = "SELECT id, measured_at, size, peak_bytes FROM {partition_usage}";
+        for row in database.query(Scope::Catalog, sql, &[])? {
+            let measurement = Measurement {
+                at: row.unsigned(1)?,
+                size: row.unsigned(2)?,
+                peak_bytes: row.unsigned(3)?,
+                tenants: BTreeMap::new(),
+            };
+            usage.partitions.insert(row.int(0)?, measurement);
+        }
+        let sql = "SELECT tenant, partition_id, oldest, bytes FROM {tenant_usage}
+            WHERE (tenant, partition_id) > ($1, $2) ORDER BY tenant, partition_id LIMIT 10000";
+        let mut cursor = row!["", 0_i64];
         loop {
-            let mut rows = database.query(Scope::Catalog, sql, &cursor.0[..3])?;
+            let mut rows = database.query(Scope::Catalog, sql, &cursor.0[..2])?;
             for row in &rows {
-                let tenant = row.text(0)?.strip_prefix(TENANT_PREFIX).map(str::to_owned);
-                let start = row.unsigned(3)?;
-                let total = row.unsigned(4)?;
-                if row.int(1)? == 0 {
-                    usage.cutoffs.extend(tenant.zip(Some(start)));
-                    continue;
-                }
+                let portion = Portion {
+                    oldest: row.unsigned(2)?,
+                    bytes: row.unsigned(3)?,
+                };
                 let partition = usage.partitions.entry(row.int(1)?).or_default();
-                match (tenant, row.int(2)?) {
-                    (Some(tenant), _) => {
-                        partition.tenants.insert(
-                            tenant,
-                            Portion {
-                                oldest: start,
-                                bytes: total,
-                            },
-                        );
-                    }
-                    (None, 0) => (partition.at, partition.size) = (start, total),
-                    (None, _) => partition.peak_bytes = total,
-                }
+                partition.tenants.insert(row.text(0)?.to_owned(), portion);
             }
             match rows.pop() {
                 Some(last) => cursor = last,
@@ -120,32 +110,28 @@ impl StoredUsage {
     }
 }
 
-pub(super) fn row_name(tenant: &str) -> String {
-    format!("{TENANT_PREFIX}{tenant}")
-}
-
 /// Removes the measurements of partitions. Those that still exist are measured again.
 pub(super) fn forget(database: &mut dyn Database, ids: &[i64]) -> Result<()> {
-    let rows = ids.iter().map(|id| row![*id]).collect();
-    database.write(Scope::Catalog, &[(FORGET_PARTITION, rows)])
+    let rows = || ids.iter().map(|id| row![*id]).collect();
+    let statements = [
+        (FORGET_TENANT_USAGE, rows()),
+        ("DELETE FROM {partition_usage} WHERE id {key}", rows()),
+    ];
+    database.write(Scope::Catalog, &statements)
 }
 
 /// Returns the highest id of a replay job that has expired, or 0. No new job may get such an id.
 pub(super) fn last_expired_replay(database: &mut dyn Database) -> Result<u64> {
-    if !has_tables(database)? {
-        return Ok(0);
-    }
-    let sql = "SELECT total FROM {counts} WHERE tenant = $1 AND slot = 0 AND measure = 2";
-    let stored_row = database
-        .query(Scope::Catalog, sql, &row![ALL_TENANTS].0)?
-        .pop();
+    let sql = "SELECT last_expired_replay FROM {maintenance}";
+    let stored_row = database.query(Scope::Catalog, sql, &[])?.pop();
     Ok(stored_row.map_or(Ok(0), |row| row.unsigned::<u64>(0))?)
 }
 
 /// Raises [`last_expired_replay`] to `id`.
 pub(super) fn set_last_expired_replay(database: &mut dyn Database, id: u64) -> Result<()> {
-    let rows = vec![row![ALL_TENANTS, 0_i64, 2_i64, 0_i64, id]];
-    database.write(Scope::Catalog, &[(RAISE_COUNT, rows)])
+    let sql = "INSERT INTO {maintenance} AS m VALUES (1, 0, $1) ON CONFLICT (id)
+        DO UPDATE SET last_expired_replay = $1 WHERE m.last_expired_replay < $1";
+    database.query(Scope::Catalog, sql, &[id.into()]).map(drop)
 }
 
 /// Returns the time before which records of a tenant, or of any tenant, have been removed.
@@ -154,23 +140,20 @@ pub(super) fn kept_since(
     partitions: &Partitions,
     tenant: Option<&str>,
 ) -> Result<u64> {
-    let name = tenant.map_or_else(|| ALL_TENANTS.to_owned(), row_name);
-    let mut history_start = partitions.start();
-    if has_tables(database)? {
-        let sql = "SELECT start FROM {counts} WHERE tenant = $1 AND slot = 0 AND measure = 0";
-        for row in database.query(Scope::Catalog, sql, &row![&*name].0)? {
-            history_start = history_start.max(row.unsigned(0)?);
-        }
-    }
-    Ok(history_start)
+    let sql = "SELECT cutoff FROM {cutoffs} WHERE tenant = $1";
+    let stored_row = database
+        .query(Scope::Catalog, sql, &row![tenant.unwrap_or(ALL_TENANTS)].0)?
+        .pop();
+    let cutoff = stored_row.map_or(Ok(0), |row| row.unsigned::<u64>(0))?;
+    Ok(partitions.start().max(cutoff))
 }
 
 impl HistoryStore {
     /// Returns a tenant's usage. This reads only the catalog.
     pub fn tenant_usage(&mut self, tenant: &str) -> Result<TenantUsage> {
-        let sql = "SELECT total FROM {counts} WHERE tenant = $1 AND slot IN (SELECT id FROM {partitions})";
+        let sql = "SELECT bytes FROM {tenant_usage} WHERE tenant = $1 AND partition_id IN (SELECT id FROM {partitions})";
         let mut bytes = 0;
-        for row in self.read_activity(sql, &row![&*row_name(tenant)])? {
+        for row in self.read_activity(sql, &row![tenant])? {
             bytes += row.unsigned::<u64>(0)?;
         }
         let since = self.transact(Access::Read, |database, partitions| {
@@ -196,26 +179,16 @@ impl HistoryStore {
         let found = self.in_partition(id, Access::Read, |database, scope| {
             database.query(scope, &sql, &[])
         })?;
-        let mut rows = vec![row![ALL_TENANTS, id, 0_i64, now, size]];
+        let mut rows = Vec::new();
         let mut bytes = 0;
         for row in found {
             bytes += row.int(2)?;
-            rows.push(row![
-                &*row_name(row.text(0)?),
-                id,
-                0_i64,
-                key::time(row.key(1)?),
-                row.int(2)?
-            ]);
+            rows.push(row![row.text(0)?, id, key::time(row.key(1)?), row.int(2)?]);
         }
-        let clear_sql = format!("{FORGET_PARTITION} AND measure = 0");
         let statements = [
-            (&*clear_sql, vec![row![id]]),
-            (UPSERT_COUNT, rows),
-            (
-                RAISE_COUNT,
-                vec![row![ALL_TENANTS, id, 1_i64, 0_i64, bytes]],
-            ),
+            (FORGET_TENANT_USAGE, vec![row![id]]),
+            ("INSERT INTO {tenant_usage} {values}", rows),
+            (SET_PARTITION_USAGE, vec![row![id, now, size, bytes]]),
         ];
         self.transact(Access::Exclusive, |database, _| {
             database.write(Scope::Catalog, &statements)
@@ -249,11 +222,11 @@ impl HistoryStore {
         previous: &HashMap<String, u64>,
     ) -> Result<()> {
         let latest_cutoff = cutoffs.values().copied().max().unwrap_or(0);
-        let mut rows = vec![row![ALL_TENANTS, 0_i64, 0_i64, latest_cutoff, 0_i64]];
+        let mut rows = vec![row![ALL_TENANTS, latest_cutoff]];
         let mut ranges = Vec::new();
         let mut replaced = Vec::new();
         for (&tenant, &cutoff) in cutoffs {
-            rows.push(row![&*row_name(tenant), 0_i64, 0_i64, cutoff, 0_i64]);
+            rows.push(row![tenant, cutoff]);
             ranges.push(row![
                 key::last_key_before(cutoff),
                 Uuid::nil(),
@@ -272,7 +245,7 @@ impl HistoryStore {
                 replaced,
             ),
             (ADD_ERASURE, ranges),
-            (RAISE_COUNT, rows),
+            (RAISE_CUTOFF, rows),
         ];
         self.transact(Access::Exclusive, |database, _| {
             database.write(Scope::Catalog, &statements)
@@ -282,7 +255,7 @@ impl HistoryStore {
     /// Sets the cutoffs that date from a clock that was far ahead back to `now`, so that their tenants are recorded again.
     pub(super) fn withdraw_future_cutoffs(&mut self, now: u64) -> Result<()> {
         let ranges = "DELETE FROM {erasures} WHERE last_key > $1 AND erased_at = 0";
-        let cutoffs = "UPDATE {counts} SET start = $1 WHERE tenant >= ':' AND tenant < ';' AND slot = 0 AND measure = 0 AND start > $2";
+        let cutoffs = "UPDATE {cutoffs} SET cutoff = $1 WHERE cutoff > $2";
         let latest = now + MAX_SKEW_MS;
         self.transact(Access::Exclusive, |database, _| {
             database.query(
@@ -298,23 +271,18 @@ impl HistoryStore {
 
     /// Returns whether another process is trimming. This only saves work, because concurrent trimming is safe.
     pub(super) fn is_being_trimmed(&mut self, now: u64) -> Result<bool> {
-        let sql = "SELECT start FROM {counts} WHERE tenant = $1 AND slot = 0 AND measure = 1 AND start BETWEEN $2 AND $3";
-        let parameters = row![
-            ALL_TENANTS,
-            now.saturating_sub(TRIM_LEASE_MS),
-            now + TRIM_LEASE_MS
-        ];
+        let sql = "SELECT id FROM {maintenance} WHERE trimming_at BETWEEN $1 AND $2";
+        let parameters = row![now.saturating_sub(TRIM_LEASE_MS), now + TRIM_LEASE_MS];
         Ok(!self.read_activity(sql, &parameters)?.is_empty())
     }
 
     /// Records that this process is trimming at the time `at`, or that it has finished.
     pub(super) fn set_trimming(&mut self, at: Option<u64>) -> Result<()> {
-        let statements = [(
-            UPSERT_COUNT,
-            vec![row![ALL_TENANTS, 0_i64, 1_i64, at.unwrap_or(0), 0_i64]],
-        )];
+        let sql = "INSERT INTO {maintenance} VALUES (1, $1, 0) ON CONFLICT (id) DO UPDATE SET trimming_at = $1";
         self.transact(Access::Write, |database, _| {
-            database.write(Scope::Catalog, &statements)
+            database
+                .query(Scope::Catalog, sql, &[at.unwrap_or(0).into()])
+                .map(drop)
         })
     }
 }

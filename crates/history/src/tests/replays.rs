@@ -132,20 +132,6 @@ contract! {
         assert_eq!(store.count_payloads(&keys).unwrap(), 3);
         assert_eq!(store.payloads(&keys).unwrap().intact[&keys[0]].headers, [("x-proof".to_owned(), "***".to_owned())]);
     }
-
-    fn a_recorder_upgrades_version_1_and_keeps_its_events(site) {
-        let event = Sample::new("a", 0);
-        HistoryStore::create_version_1(&site.location, &event.record(), START_MS);
-        let mut old = HistoryStore::open(&site.location).unwrap();
-        assert!(matches!(old.replays(9), Err(HistoryError::NotUpgraded)));
-        let old_timelines = json!(timelines(&mut old, "a"));
-        assert_eq!(old_timelines[0]["payload"]["body"], "the body of a");
-
-        let mut store = site.store();
-        assert_eq!(json!(timelines(&mut store, "a")), old_timelines);
-        assert_eq!(store.messages(&[event.delivery]).unwrap()[&event.delivery], event.message());
-        assert_eq!(new_job(&mut store).0, 1);
-    }
 }
 
 #[test]

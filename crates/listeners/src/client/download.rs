@@ -16,7 +16,7 @@ use tokio::time::timeout;
 
 use super::{ClientError, ListenerKind, with_token};
 
-/// How long the listener may send nothing. A gateway of an earlier release first finishes compacting its database.
+/// How long the listener may send nothing.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// A response whose body is read as it arrives.

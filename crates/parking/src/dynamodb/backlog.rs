@@ -1,27 +1,24 @@
 //! Implements the backlog's store in DynamoDB.
 
 use std::collections::BTreeMap;
-use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use async_trait::async_trait;
 use futures_util::future::{join_all, try_join_all};
+use hookgate_delivery::parking::ParkingError;
 use hookgate_delivery::parking::backlog::record::{BacklogId, KeyRecord, PlacedEntry};
-use hookgate_delivery::parking::backlog::settings::BacklogSettings;
 use hookgate_delivery::parking::backlog::store::{
     BacklogStore, BacklogWrite, BatchResult, KeyLookup, StoreOverview, placed_entry,
 };
-use hookgate_delivery::parking::store::ParkedStore as _;
+use hookgate_delivery::parking::store::ProgressStore as _;
 use hookgate_delivery::parking::usage::UsageByTenant;
-use hookgate_delivery::parking::{KEYS_PAGE_SIZE, ParkingError};
 
 use super::backlog_items::{
     SEPARATOR, SHARD_COUNT, SHARDS_SETTING, entry_part_key, entry_prefix, parked_sort_key,
 };
 use super::backlog_writes::{self, Contention};
 use super::record::{
-    Item, as_bytes, as_number, as_text, key_partition, marker_primary_key, number_value,
-    parked_key_primary_key, primary_key, read, text_value,
+    Item, as_bytes, as_number, as_text, key_partition, number_value, primary_key, read, text_value,
 };
 use super::{DynamoParking, MAX_BACKOFF_ATTEMPTS};
 
@@ -44,51 +41,6 @@ fn split_sort_key(item: &Item) -> Result<(&str, &str), ParkingError> {
 }
 
 impl DynamoParking {
-    /// Records the number of shards, so that a later release can give new tables another.
-    pub async fn record_shards(&self) -> Result<(), ParkingError> {
-        let shards = SHARD_COUNT.to_string();
-        self.setting_or_insert(SHARDS_SETTING, &shards)
-            .await
-            .map(drop)
-    }
-
-    /// Writes the marker of every key that is parked for all destinations. Earlier releases write none.
-    pub async fn add_markers(&self, mut progress: impl FnMut(usize)) -> Result<(), ParkingError> {
-        let mut cursor = None::<String>;
-        let mut count = 0;
-        loop {
-            let page = self.keys_for_all(cursor.as_deref(), KEYS_PAGE_SIZE).await?;
-            for keys in page.chunks(MAX_DELETED_TOTALS) {
-                try_join_all(
-                    keys.iter()
-                        .map(|(group, _)| self.put(marker_primary_key(group))),
-                )
-                .await?;
-            }
-            count += page.len();
-            cursor = page.get(KEYS_PAGE_SIZE - 1).map(|(group, _)| group.clone());
-            match cursor {
-                Some(_) => progress(count),
-                None => return Ok(()),
-            }
-        }
-    }
-
-    /// Returns whether a key has a marker, and its records.
-    async fn marker_and_records(&self, key: &str) -> Result<(bool, Vec<KeyRecord>), ParkingError> {
-        let query = self
-            .partition_query(&key_partition(key))
-            .key_condition_expression("pk = :pk AND begins_with(sk, :prefix)")
-            .expression_attribute_values(":prefix", text_value("k#"));
-        let items = self.query_items(query, usize::MAX).await?;
-        let (records, markers): (Vec<_>, Vec<_>) =
-            items.iter().partition(|item| item.contains_key("record"));
-        Ok((
-            !markers.is_empty(),
-            records.into_iter().map(record).collect::<Result<_, _>>()?,
-        ))
-    }
-
     /// Returns the first `limit` items after the sort key `after` from all shards of an index, in order.
     async fn query_index(
         &self,
@@ -216,21 +168,21 @@ impl BacklogStore for DynamoParking {
     }
 
     async fn lookup(&self, key: &str, idempotency_key: &str) -> Result<KeyLookup, ParkingError> {
-        let without_marker = async {
-            Ok(!self.has_markers.load(Relaxed)
-                && self.get(parked_key_primary_key(key)).await?.is_some())
-        };
-        let ((has_marker, records), is_parked) =
-            tokio::try_join!(self.marker_and_records(key), without_marker)?;
         Ok(KeyLookup {
-            may_be_parked: has_marker || is_parked,
-            records,
+            records: self.records(key).await?,
             done: self.read_progress(idempotency_key).await?,
         })
     }
 
     async fn records(&self, key: &str) -> Result<Vec<KeyRecord>, ParkingError> {
-        Ok(self.marker_and_records(key).await?.1)
+        let query = self
+            .partition_query(&key_partition(key))
+            .key_condition_expression("pk = :pk AND begins_with(sk, :prefix)")
+            .expression_attribute_values(":prefix", text_value("k#"));
+        let items = self.query_items(query, usize::MAX).await?;
+        // The item `k#` itself is no record.
+        let records = items.iter().filter(|item| item.contains_key("record"));
+        records.map(record).collect()
     }
 
     async fn entries(
@@ -343,13 +295,7 @@ impl BacklogStore for DynamoParking {
         }
         empty_deletions.truncate(MAX_DELETED_TOTALS);
         join_all(empty_deletions).await;
-        let overview = StoreOverview {
-            settings: Some(settings),
-            totals,
-        };
-        self.has_markers
-            .store(BacklogSettings::of(&overview)?.is_enabled, Relaxed);
-        Ok(overview)
+        Ok(StoreOverview { settings, totals })
     }
 
     async fn usage(&self) -> Result<UsageByTenant, ParkingError> {

@@ -10,7 +10,7 @@ use futures_util::future::join_all;
 use hookgate_delivery::parking::ParkingError;
 use hookgate_delivery::parking::backlog::record::KeyRecord;
 use hookgate_delivery::parking::backlog::store::{BacklogWrite, MAX_PARTITIONS};
-use hookgate_delivery::parking::store::ParkedStore as _;
+use hookgate_delivery::parking::store::ProgressStore as _;
 
 use super::DynamoParking;
 use super::backlog_items::{SHARD_COUNT, WriteItems, shard};

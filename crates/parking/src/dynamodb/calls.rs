@@ -6,20 +6,15 @@ use std::time::Duration;
 use aws_sdk_dynamodb::error::{BuildError, ProvideErrorMetadata, SdkError};
 use aws_sdk_dynamodb::operation::query::builders::QueryFluentBuilder;
 use aws_sdk_dynamodb::operation::transact_write_items::TransactWriteItemsError;
-use aws_sdk_dynamodb::operation::update_item::UpdateItemError;
 use aws_sdk_dynamodb::types::builders::TransactWriteItemBuilder;
-use aws_sdk_dynamodb::types::{
-    AttributeValue, Delete, Put, ReturnValue, TransactWriteItem, Update,
-};
+use aws_sdk_dynamodb::types::{AttributeValue, Delete, Put, TransactWriteItem, Update};
 use hookgate_delivery::outcome::chain;
+use hookgate_delivery::parking::ParkingError;
 use hookgate_delivery::parking::error::THROTTLED_PREFIX;
-use hookgate_delivery::parking::{Key, ParkedEvent, ParkingError};
 use tokio::time::Instant;
 
 use super::pacing::MIN_PAUSE;
-use super::record::{
-    self, Item, attribute_names, key_partition, parked_key, parked_key_primary_key, text_value,
-};
+use super::record::{Item, attribute_names, key_partition, text_value};
 use super::{DynamoParking, MAX_BACKOFF_ATTEMPTS};
 
 /// Returns whether the code of an error, or of the reason for a cancelled transaction, means throttling.
@@ -82,7 +77,8 @@ async fn back_off(round: u32) {
 }
 
 impl DynamoParking {
-    fn sdk_error<E, R>(&self, error: &SdkError<E, R>) -> ParkingError
+    /// Converts the error of a request to the table.
+    pub fn sdk_error<E, R>(&self, error: &SdkError<E, R>) -> ParkingError
     where
         E: ProvideErrorMetadata + std::error::Error + 'static,
         R: std::fmt::Debug,
@@ -111,14 +107,15 @@ impl DynamoParking {
         }
     }
 
-    pub(super) async fn get(&self, at: Item) -> Result<Option<Item>, ParkingError> {
+    /// Reads an item.
+    pub async fn get(&self, at: Item) -> Result<Option<Item>, ParkingError> {
         let request = self.client.get_item().table_name(&self.table);
         let response = request.set_key(Some(at)).consistent_read(true).send().await;
         Ok(response.map_err(|error| self.sdk_error(&error))?.item)
     }
 
     /// Returns a query builder for all items of a partition.
-    pub(super) fn partition_query(&self, pk: &str) -> QueryFluentBuilder {
+    pub fn partition_query(&self, pk: &str) -> QueryFluentBuilder {
         let query = self
             .client
             .query()
@@ -130,11 +127,7 @@ impl DynamoParking {
     }
 
     /// Like [`Self::partition_query`], for the items whose sort key follows `after`.
-    pub(super) fn partition_query_after(
-        &self,
-        pk: &str,
-        after: Option<&str>,
-    ) -> QueryFluentBuilder {
+    pub fn partition_query_after(&self, pk: &str, after: Option<&str>) -> QueryFluentBuilder {
         let query = self.partition_query(pk);
         match after {
             Some(after) => query
@@ -145,7 +138,7 @@ impl DynamoParking {
     }
 
     /// Returns a query builder for an ordering key's items from the sort key `first` to `last`.
-    pub(super) fn range_query(&self, key: &str, first: &str, last: &str) -> QueryFluentBuilder {
+    pub fn range_query(&self, key: &str, first: &str, last: &str) -> QueryFluentBuilder {
         self.partition_query(&key_partition(key))
             .key_condition_expression("pk = :pk AND sk BETWEEN :first AND :last")
             .expression_attribute_values(":first", text_value(first))
@@ -153,7 +146,7 @@ impl DynamoParking {
     }
 
     /// Runs a query, following pagination, and returns up to `limit` items.
-    pub(super) async fn query_items(
+    pub async fn query_items(
         &self,
         query: QueryFluentBuilder,
         limit: usize,
@@ -176,22 +169,6 @@ impl DynamoParking {
             }
         }
         Ok(items)
-    }
-
-    /// Builds the transaction items that store an event. Their condition fails if the event's position is already
-    /// occupied.
-    pub(super) fn put_requests(
-        &self,
-        parked: &ParkedEvent,
-    ) -> Result<Vec<TransactWriteItem>, ParkingError> {
-        let items = record::event_items(parked)?.into_iter().enumerate();
-        let puts = items.map(|(n, item)| {
-            let put = Put::builder().table_name(&self.table).set_item(Some(item));
-            let is_new = (n == 0).then(|| "attribute_not_exists(pk)".to_owned());
-            let put = put.set_condition_expression(is_new).build();
-            self.transaction_item(put, TransactWriteItemBuilder::put)
-        });
-        puts.collect()
     }
 
     pub(super) fn transaction_item<T>(
@@ -285,43 +262,8 @@ impl DynamoParking {
         Ok(())
     }
 
-    /// Updates a key's record and returns the new record, or `None` if the condition fails.
-    pub(super) async fn update_key(
-        &self,
-        group: &str,
-        update: &str,
-        condition: &str,
-        values: impl IntoIterator<Item = (&str, AttributeValue)>,
-    ) -> Result<Option<Key>, ParkingError> {
-        let values = values.into_iter();
-        let values = values.map(|(name, value)| (name.to_owned(), value));
-        let request = self
-            .client
-            .update_item()
-            .table_name(&self.table)
-            .set_key(Some(parked_key_primary_key(group)))
-            .update_expression(update)
-            .condition_expression(condition)
-            .return_values(ReturnValue::AllNew)
-            .set_expression_attribute_names(Some(attribute_names(&[update, condition])))
-            .set_expression_attribute_values(Some(values.collect()));
-        for round in 0..MAX_BACKOFF_ATTEMPTS {
-            let error = match request.clone().send().await {
-                Ok(response) => {
-                    return parked_key(&response.attributes.unwrap_or_default()).map(Some);
-                }
-                Err(error) => error,
-            };
-            match error.as_service_error() {
-                Some(UpdateItemError::ConditionalCheckFailedException(_)) => return Ok(None),
-                Some(UpdateItemError::TransactionConflictException(_)) => back_off(round).await,
-                _ => return Err(self.sdk_error(&error)),
-            }
-        }
-        Err(self.table_error("an update of a key conflicted with a transaction on every attempt"))
-    }
-
-    pub(super) async fn delete(&self, at: Item) -> Result<(), ParkingError> {
+    /// Deletes an item.
+    pub async fn delete(&self, at: Item) -> Result<(), ParkingError> {
         let request = self.client.delete_item().table_name(&self.table);
         let response = request.set_key(Some(at)).send().await;
         response.map(drop).map_err(|error| self.sdk_error(&error))
@@ -333,7 +275,7 @@ impl DynamoParking {
         response.map(drop).map_err(|error| self.sdk_error(&error))
     }
 
-    /// Builds a transaction item that updates a key's record or an event's first item.
+    /// Builds a transaction item that updates an item.
     pub(super) fn update(
         &self,
         at: Item,

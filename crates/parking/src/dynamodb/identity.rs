@@ -8,7 +8,6 @@ use futures_util::future::try_join_all;
 use hookgate_delivery::parking::ParkingError;
 use hookgate_delivery::parking::backlog::record::BacklogId;
 use hookgate_delivery::parking::backlog::store::BacklogStore;
-use hookgate_delivery::parking::store::ParkedStore as _;
 
 use super::DynamoParking;
 use super::record::{as_text, primary_key, read, text_value};
@@ -58,26 +57,6 @@ impl DynamoParking {
                 );
             }
         }
-        for keys in self
-            .keys_for_all(None, usize::MAX)
-            .await?
-            .chunks(CONCURRENT_KEYS)
-        {
-            let last_positions =
-                try_join_all(keys.iter().map(|(key, _)| self.last_parked_position(key))).await?;
-            last = last.max(last_positions.into_iter().flatten().max());
-        }
         Ok(last)
-    }
-
-    /// Returns the last position of a key that is parked for all destinations.
-    async fn last_parked_position(&self, key: &str) -> Result<Option<String>, ParkingError> {
-        let query = self.range_query(key, "e#", "e$").scan_index_forward(false);
-        let Some(item) = self.query_items(query, 1).await?.pop() else {
-            return Ok(None);
-        };
-        Ok(read(&item, "sk", as_text)?
-            .strip_prefix("e#")
-            .map(str::to_owned))
     }
 }

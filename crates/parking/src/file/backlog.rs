@@ -8,7 +8,6 @@ use hookgate_delivery::parking::ParkingError;
 use hookgate_delivery::parking::backlog::record::{
     BacklogId, BacklogState, KeyRecord, PlacedEntry, is_held_backlog,
 };
-use hookgate_delivery::parking::backlog::settings::ENABLED_BY_DEFAULT;
 use hookgate_delivery::parking::backlog::store::{
     BacklogStore, BacklogWrite, KeyLookup, StoreOverview, placed_entry, result_per_write,
 };
@@ -21,9 +20,9 @@ use super::backlog_tables::{
     BACKLOG_DUE, BACKLOG_EVENTS, BACKLOG_KEYS, BACKLOG_OLDEST, BACKLOG_PARKED, BACKLOG_SETTINGS,
     BACKLOG_TOTALS, BacklogTables,
 };
-use super::tables::{KEYS, PROGRESS, from_json};
+use super::tables::{from_json, read_progress};
 
-/// Opens a table. It is missing if a command reads a file that only an earlier release has written.
+/// Opens a table. It may be missing until a worker has opened the file.
 pub(super) fn open_optional_table<K: redb::Key, V: redb::Value>(
     transaction: &ReadTransaction,
     table: TableDefinition<'_, K, V>,
@@ -54,13 +53,9 @@ fn lookup(
     key: &str,
     idempotency_key: &str,
 ) -> Result<KeyLookup, ParkingError> {
-    let done_destinations = transaction.open_table(PROGRESS)?.get(idempotency_key)?;
     Ok(KeyLookup {
-        may_be_parked: transaction.open_table(KEYS)?.get(key)?.is_some(),
         records: records(transaction, key)?,
-        done: done_destinations.map_or(Ok(Vec::new()), |done_destinations| {
-            from_json(done_destinations.value())
-        })?,
+        done: read_progress(transaction, idempotency_key)?,
     })
 }
 
@@ -89,7 +84,7 @@ fn usage(transaction: &ReadTransaction) -> Result<UsageByTenant, ParkingError> {
                 record.usage,
                 record.state == BacklogState::Waiting,
             );
-            if is_held_backlog(id.value().1, &record.route.tenant) {
+            if is_held_backlog(id.value().1) {
                 usage.mark_unrouted(&record.route.tenant, record.usage);
             }
         }
@@ -240,8 +235,7 @@ impl BacklogStore for FileParking {
 
     async fn overview(&self) -> Result<StoreOverview, ParkingError> {
         self.read(|transaction| {
-            // No older worker can use the file at the same time.
-            let mut settings = BTreeMap::from([(ENABLED_BY_DEFAULT.to_owned(), true.to_string())]);
+            let mut settings = BTreeMap::new();
             let mut totals = BTreeMap::new();
             if let Some(table) = open_optional_table(transaction, BACKLOG_SETTINGS)? {
                 for row in table.iter()? {
@@ -254,7 +248,6 @@ impl BacklogStore for FileParking {
                     totals.insert((destination.to_owned(), tenant.to_owned()), events.value());
                 }
             }
-            let settings = Some(settings);
             Ok(StoreOverview { settings, totals })
         })
         .await

@@ -19,7 +19,7 @@ use redb::{
 };
 
 use super::backlog_tables::BACKLOG_KEYS;
-use super::tables::{KEYS, PROGRESS, Tables};
+use super::tables::PROGRESS;
 
 /// The name of the database file in the parking directory.
 pub const FILE: &str = "parking.redb";
@@ -89,7 +89,6 @@ fn builder() -> Builder {
 
 fn has_no_keys_or_progress(transaction: &ReadTransaction) -> Result<bool, ParkingError> {
     Ok(transaction.open_table(BACKLOG_KEYS)?.is_empty()?
-        && transaction.open_table(KEYS)?.is_empty()?
         && transaction.open_table(PROGRESS)?.is_empty()?)
 }
 
@@ -248,14 +247,6 @@ impl ParkingFile {
             transaction: self.call(OpenFile::begin_read)?,
             _postpones_rewrite: Arc::clone(&self.snapshots),
         })
-    }
-
-    /// Changes the tables of parked keys in one durable transaction.
-    pub fn write<T>(
-        &self,
-        change: impl FnOnce(&mut Tables<'_>) -> Result<T, ParkingError>,
-    ) -> Result<T, ParkingError> {
-        self.transact(|transaction| change(&mut Tables::open(transaction)?))
     }
 
     /// Runs one durable transaction that damage cannot roll back.

@@ -6,7 +6,6 @@ use redb::ReadableTable as _;
 use super::FileParking;
 use super::backlog::open_optional_table;
 use super::backlog_tables::{BACKLOG_EVENTS, BACKLOG_SETTINGS};
-use super::tables::EVENTS;
 
 impl FileParking {
     pub(crate) async fn setting_or_insert(
@@ -33,17 +32,9 @@ impl FileParking {
     pub(crate) async fn last_position(&self) -> Result<Option<String>, ParkingError> {
         self.read(|transaction| {
             let mut max_position: Option<String> = None;
-            let mut update_max = |position: &str| {
-                if max_position.as_deref() < Some(position) {
-                    max_position = Some(position.to_owned());
-                }
-            };
-            for row in transaction.open_table(EVENTS)?.iter()? {
-                update_max(row?.0.value().1);
-            }
             if let Some(entries) = open_optional_table(transaction, BACKLOG_EVENTS)? {
                 for row in entries.iter()? {
-                    update_max(row?.0.value().2);
+                    max_position = max_position.max(Some(row?.0.value().2.to_owned()));
                 }
             }
             Ok(max_position)

@@ -5,21 +5,26 @@ use std::collections::BTreeMap;
 use hookgate_delivery::clock::wall_ms;
 use hookgate_delivery::event::Event;
 use hookgate_delivery::parking::backlog::record::{
-    BacklogEntry, BacklogId, BacklogState, KeyRecord,
+    BacklogEntry, BacklogId, BacklogState, KeyRecord, destination_of,
 };
 use hookgate_delivery::parking::backlog::settings::STORE_ID;
 use hookgate_delivery::parking::backlog::store::{BacklogWrite, KeyChange};
-use hookgate_delivery::parking::checksum::decode_parked;
-use hookgate_delivery::parking::{FailureRecord, Key, KeyState, ParkingError};
+use hookgate_delivery::parking::checksum::verified;
+use hookgate_delivery::parking::{FailureRecord, Key, KeyState, ParkedEvent, ParkingError};
 use hookgate_message::{Message, attribute};
 use redb::{ReadTransaction, ReadableTable as _, WriteTransaction};
 
 use super::backlog::open_optional_table;
 use super::backlog_tables::{BACKLOG_EVENTS, BACKLOG_KEYS, BacklogTables};
-use super::tables::{EVENTS, KEYS, PROGRESS, Tables, from_json};
+use super::tables::{EVENTS, KEYS, PROGRESS, create_tables, from_json};
 
 /// The error of a key whose entries were found in pages that may be out of date.
 const RECOVERED_ERROR: &str = "`hookgate repair` recovered this key's events, but some may have been delivered or dropped before";
+
+/// Reads a row of [`EVENTS`].
+pub fn decode_parked(stored: &[u8]) -> Result<ParkedEvent, ParkingError> {
+    from_json(verified(stored)?)
+}
 
 /// Checks every event and record, and that the key records count the entries.
 pub fn verify(transaction: &ReadTransaction) -> Result<(), ParkingError> {
@@ -156,7 +161,7 @@ pub fn rebuild(
     may_be_stale: bool,
     report: &mut Vec<String>,
 ) -> Result<(), ParkingError> {
-    drop(Tables::open(transaction)?);
+    create_tables(transaction)?;
     transaction
         .open_table(PROGRESS)?
         .retain(|_, done| from_json::<Vec<String>>(done).is_ok())?;
@@ -189,7 +194,7 @@ pub fn rebuild(
             record.parked_at = wall_ms();
             let failure = FailureRecord {
                 error: RECOVERED_ERROR.to_owned(),
-                destination,
+                destination: destination_of(&destination).unwrap_or_default().to_owned(),
                 attempts: 0,
                 first_at: record.parked_at,
                 last_at: record.parked_at,
@@ -284,7 +289,7 @@ fn corrected_record(
     (record.events > 0 || record.incident.is_some()).then_some(record)
 }
 
-/// Like [`rebuild`], for the keys that are parked for all destinations.
+/// Like [`rebuild`], for [`KEYS`] and [`EVENTS`].
 fn rebuild_parked(
     transaction: &WriteTransaction,
     report: &mut Vec<String>,

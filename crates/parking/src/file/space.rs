@@ -15,7 +15,6 @@ use super::FileParking;
 use super::backlog_tables::BACKLOG_EVENTS;
 use super::copy::{copy_tables, space_for_copy};
 use super::database::ParkingFile;
-use super::tables::EVENTS;
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(2);
 
@@ -52,7 +51,7 @@ impl FileUsage {
 }
 
 fn count_events(transaction: &ReadTransaction) -> Result<u64, ParkingError> {
-    Ok(transaction.open_table(EVENTS)?.len()? + transaction.open_table(BACKLOG_EVENTS)?.len()?)
+    Ok(transaction.open_table(BACKLOG_EVENTS)?.len()?)
 }
 
 pub(super) fn used_bytes(transaction: &ReadTransaction) -> Result<u64, ParkingError> {

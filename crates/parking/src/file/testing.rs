@@ -6,20 +6,15 @@
     reason = "only tests use this module"
 )]
 
-use redb::{ReadableTable as _, TableDefinition};
+use redb::ReadableTable as _;
 
 use super::FileParking;
 use super::backlog_tables::BACKLOG_EVENTS;
-use super::tables::EVENTS;
 
 impl FileParking {
     /// Changes a bit in the last byte of `text`, in each event that contains it.
     pub fn damage(&self, text: &str) {
-        self.damage_table(EVENTS, text);
-        self.damage_table(BACKLOG_EVENTS, text);
-    }
-
-    fn damage_table<K: redb::Key>(&self, table: TableDefinition<'_, K, &'static [u8]>, text: &str) {
+        let table = BACKLOG_EVENTS;
         let old_table = self.snapshot().unwrap().open_table(table).unwrap();
         let write_result = self.file.transact(|transaction| {
             for row in old_table.iter()? {

@@ -4,29 +4,18 @@
 //! versions that it then reads cannot change, and batches cannot deadlock.
 
 use std::collections::{BTreeMap, HashMap};
-use std::sync::atomic::Ordering::Relaxed;
 
 use async_trait::async_trait;
-use hookgate_delivery::outcome::Failure;
 use hookgate_delivery::parking::ParkingError;
 use hookgate_delivery::parking::backlog::record::{BacklogId, KeyRecord, PlacedEntry};
 use hookgate_delivery::parking::backlog::store::{
     BacklogStore, BacklogWrite, KeyChange, KeyLookup, StoreOverview, placed_entry, result_per_write,
 };
 use hookgate_delivery::parking::usage::UsageByTenant;
-use hookgate_postgres::session::{Parameter, Session};
+use hookgate_postgres::session::Session;
 use tokio_postgres::Row;
 
 use super::{PostgresParking, saturating_i64};
-
-pub(super) const TABLES: [&str; 4] = [
-    "backlog_keys",
-    "backlog_events",
-    "backlog_totals",
-    "backlog_settings",
-];
-
-const HAS_TABLES: &str = "SELECT to_regclass('{schema}.backlog_keys') IS NOT NULL";
 
 /// The first key of the locks is `back` in ASCII.
 const LOCK_SQL: &str = "
@@ -216,37 +205,6 @@ async fn replace_progress(
 }
 
 impl PostgresParking {
-    /// Returns whether the schema has the backlog's tables.
-    pub(super) async fn has_backlog(&self) -> Result<bool, ParkingError> {
-        if !self.has_backlog.load(Relaxed) {
-            for row in self.read(HAS_TABLES, &[]).await? {
-                self.has_backlog.fetch_or(row.try_get(0)?, Relaxed);
-            }
-        }
-        Ok(self.has_backlog.load(Relaxed))
-    }
-
-    pub(super) async fn require_backlog_tables(&self) -> Result<(), ParkingError> {
-        if !self.has_backlog().await? {
-            let reason = "the schema has no tables for the backlog\nhint: run `hookgate migrate`";
-            return Err(Failure::unavailable(reason).into());
-        }
-        Ok(())
-    }
-
-    /// Runs a query on the backlog's tables. Without those tables, there are no rows.
-    pub(super) async fn read_backlog(
-        &self,
-        sql: &str,
-        parameters: &[&dyn Parameter],
-    ) -> Result<Vec<Row>, ParkingError> {
-        if self.has_backlog().await? {
-            self.read(sql, parameters).await
-        } else {
-            Ok(Vec::new())
-        }
-    }
-
     async fn write_batch(&self, writes: &[BacklogWrite]) -> Result<Vec<bool>, ParkingError> {
         let session = self.begin().await?;
         let applied_flags = lock_and_check_versions(&session, writes).await?;
@@ -284,7 +242,7 @@ impl BacklogStore for PostgresParking {
     async fn records(&self, key: &str) -> Result<Vec<KeyRecord>, ParkingError> {
         let records_query =
             "SELECT record FROM {schema}.backlog_keys WHERE key = $1 ORDER BY destination";
-        records_from_rows(&self.read_backlog(records_query, &[&key]).await?)
+        records_from_rows(&self.read(records_query, &[&key]).await?)
     }
 
     async fn entries(
@@ -297,7 +255,7 @@ impl BacklogStore for PostgresParking {
             SELECT position, entry FROM {schema}.backlog_events WHERE key = $1 AND destination = $2 AND position >= $3
             ORDER BY position LIMIT $4";
         let rows = self
-            .read_backlog(
+            .read(
                 page,
                 &[&id.key, &id.destination, &from, &saturating_i64(limit)],
             )
@@ -319,7 +277,7 @@ impl BacklogStore for PostgresParking {
         let page = "
             SELECT due, key FROM {schema}.backlog_keys WHERE destination = $1 AND due IS NOT NULL ORDER BY due LIMIT $2";
         let rows = self
-            .read_backlog(page, &[&destination, &saturating_i64(limit)])
+            .read(page, &[&destination, &saturating_i64(limit)])
             .await?;
         let due_keys = rows
             .iter()
@@ -330,7 +288,7 @@ impl BacklogStore for PostgresParking {
     async fn oldest(&self, destination: &str) -> Result<Option<u64>, ParkingError> {
         let oldest_sql = "
             SELECT oldest FROM {schema}.backlog_keys WHERE destination = $1 AND oldest IS NOT NULL ORDER BY oldest LIMIT 1";
-        let row = self.read_backlog(oldest_sql, &[&destination]).await?.pop();
+        let row = self.read(oldest_sql, &[&destination]).await?.pop();
         Ok(row
             .map(|row| row.try_get(0).map(i64::unsigned_abs))
             .transpose()?)
@@ -346,7 +304,7 @@ impl BacklogStore for PostgresParking {
             ORDER BY key, destination LIMIT $3";
         records_from_rows(
             &self
-                .read_backlog(
+                .read(
                     page,
                     &[&after.key, &after.destination, &saturating_i64(limit)],
                 )
@@ -355,9 +313,6 @@ impl BacklogStore for PostgresParking {
     }
 
     async fn overview(&self) -> Result<StoreOverview, ParkingError> {
-        if !self.has_backlog().await? {
-            return Ok(StoreOverview::default());
-        }
         let overview_query = "
             SELECT name, value, NULL AS events FROM {schema}.backlog_settings
             UNION ALL SELECT destination, tenant, events FROM {schema}.backlog_totals";
@@ -371,7 +326,6 @@ impl BacklogStore for PostgresParking {
                 None => drop(settings.insert(first, second)),
             }
         }
-        let settings = Some(settings);
         Ok(StoreOverview { settings, totals })
     }
 
@@ -384,7 +338,6 @@ impl BacklogStore for PostgresParking {
     }
 
     async fn put_setting(&self, name: &str, value: &str) -> Result<(), ParkingError> {
-        self.require_backlog_tables().await?;
         let upsert_sql = "INSERT INTO {schema}.backlog_settings VALUES ($1, $2) ON CONFLICT (name) DO UPDATE SET value = $2";
         let session = self.begin().await?;
         session.rows(upsert_sql, &[&name, &value]).await?;

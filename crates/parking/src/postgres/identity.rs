@@ -10,7 +10,6 @@ impl PostgresParking {
         name: &str,
         value: &str,
     ) -> Result<String, ParkingError> {
-        self.require_backlog_tables().await?;
         let insert = "
             INSERT INTO {schema}.backlog_settings AS stored VALUES ($1, $2)
             ON CONFLICT (name) DO UPDATE SET value = stored.value RETURNING value";
@@ -21,19 +20,8 @@ impl PostgresParking {
     }
 
     pub(crate) async fn last_position(&self) -> Result<Option<String>, ParkingError> {
-        let mut rows = self
-            .read("SELECT max(sequence) FROM {schema}.parked_events", &[])
-            .await?;
-        if self.has_backlog().await? {
-            rows.extend(
-                self.read("SELECT max(position) FROM {schema}.backlog_events", &[])
-                    .await?,
-            );
-        }
-        let mut max_position: Option<String> = None;
-        for row in rows {
-            max_position = max_position.max(row.try_get(0)?);
-        }
-        Ok(max_position)
+        let sql = "SELECT max(position) FROM {schema}.backlog_events";
+        let row = self.read(sql, &[]).await?.pop();
+        Ok(row.map_or(Ok(None), |row| row.try_get(0))?)
     }
 }

@@ -1,7 +1,5 @@
 //! Reads the state of an event and its key, which every event needs before its delivery.
 
-use std::sync::atomic::Ordering::Relaxed;
-
 use hookgate_delivery::outcome::Failure;
 use hookgate_delivery::parking::ParkingError;
 use hookgate_delivery::parking::backlog::store::KeyLookup;
@@ -11,22 +9,14 @@ use tokio_postgres::Row;
 use super::PostgresParking;
 
 const LOOKUP_SQL: &str = "
-    SELECT EXISTS (SELECT FROM {schema}.parked_keys WHERE key = $1),
-        (SELECT done FROM {schema}.parking_progress WHERE effect = $2),
+    SELECT (SELECT done FROM {schema}.parking_progress WHERE effect = $2),
         ARRAY(SELECT record FROM {schema}.backlog_keys WHERE key = $1 ORDER BY destination)";
 
-/// [`LOOKUP_SQL`] for several events. With `EXISTS`, the planner might read all parked keys into a hash table.
+/// [`LOOKUP_SQL`] for several events.
 const BATCH_LOOKUP_SQL: &str = "
-    SELECT (SELECT true FROM {schema}.parked_keys WHERE key = e.key) IS NOT NULL,
-        (SELECT done FROM {schema}.parking_progress WHERE effect = e.effect),
+    SELECT (SELECT done FROM {schema}.parking_progress WHERE effect = e.effect),
         ARRAY(SELECT record FROM {schema}.backlog_keys WHERE key = e.key ORDER BY destination)
     FROM unnest($1, $2) WITH ORDINALITY AS e (key, effect, number) ORDER BY number";
-
-/// The lookup before the migration. It also notices the migration, after which another worker may start a backlog.
-const LOOKUP_WITHOUT_TABLES: &str = "
-    SELECT EXISTS (SELECT FROM {schema}.parked_keys WHERE key = $1),
-        (SELECT done FROM {schema}.parking_progress WHERE effect = $2),
-        to_regclass('{schema}.backlog_keys') IS NOT NULL";
 
 /// Each input is a key and an effect. A statement starts after all of its calls, so none of them reads an older state
 /// than it would alone.
@@ -34,8 +24,7 @@ pub(super) type LookupBatcher = StatementBatcher<(String, String), Result<Row, P
 
 fn parse(row: &Row, records: Vec<&str>) -> Result<KeyLookup, ParkingError> {
     Ok(KeyLookup {
-        may_be_parked: row.try_get(0)?,
-        done: row.try_get::<_, Option<_>>(1)?.unwrap_or_default(),
+        done: row.try_get::<_, Option<_>>(0)?.unwrap_or_default(),
         records: records
             .into_iter()
             .map(serde_json::from_str)
@@ -49,21 +38,12 @@ impl PostgresParking {
         key: &str,
         idempotency_key: &str,
     ) -> Result<KeyLookup, ParkingError> {
-        if !self.has_backlog.load(Relaxed) {
-            let row = self
-                .read_one(LOOKUP_WITHOUT_TABLES, key, idempotency_key)
-                .await?;
-            if !row.try_get::<_, bool>(2)? {
-                return parse(&row, Vec::new());
-            }
-            self.has_backlog.store(true, Relaxed);
-        }
         let input = (key.to_owned(), idempotency_key.to_owned());
         let row = match self.lookups.call(input, |all| self.read_all(all)).await {
             Some(row) => row?,
             None => self.read_one(LOOKUP_SQL, key, idempotency_key).await?,
         };
-        parse(&row, row.try_get(2)?)
+        parse(&row, row.try_get(1)?)
     }
 
     async fn read_one(

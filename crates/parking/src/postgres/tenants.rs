@@ -28,7 +28,7 @@ const REPLACE_AUDIT_SQL: &str =
 impl PostgresParking {
     pub(super) async fn sum_usage(&self) -> Result<UsageByTenant, ParkingError> {
         let mut usage = UsageByTenant::default();
-        for row in self.read_backlog(USAGE_SQL, &[]).await? {
+        for row in self.read(USAGE_SQL, &[]).await? {
             let key_usage = KeyUsage {
                 events: row.try_get::<_, i64>(2)?.unsigned_abs(),
                 bytes: row.try_get::<_, i64>(3)?.unsigned_abs(),

@@ -9,7 +9,7 @@ use hookgate_delivery::parking::backlog::key::{
 };
 use hookgate_delivery::parking::backlog::record::{BacklogState, EntryRoute, PlacedEntry};
 use hookgate_delivery::parking::backlog::settings::BacklogSettings;
-use hookgate_delivery::parking::command::{Change, RelatedStores};
+use hookgate_delivery::parking::command::{Audit, RelatedStores};
 
 use super::*;
 
@@ -35,7 +35,7 @@ pub(super) const DUE_NOW: AddReason = AddReason::Waiting(Duration::ZERO, None);
 
 /// Returns the access of a new worker.
 pub(super) fn worker_backlog(parking: &impl Parking) -> Backlog {
-    Backlog::new(parking.backlog().unwrap().0)
+    Backlog::new(parking.backlog())
 }
 
 pub(super) fn entry(key: &str, n: u64, reason: AddReason) -> NewEntry {
@@ -111,8 +111,8 @@ async fn entries_keep_their_order_and_the_record_ends_with_the_last(parking: &im
     add(&backlog, "app2", entry("a", 1, DUE_NOW)).await;
     let lookup = backlog.store.lookup("a", "effect of a9").await.unwrap();
     assert_eq!(
-        (lookup.may_be_parked, lookup.records.len(), &lookup.done[..]),
-        (false, 2, &done_destinations[..])
+        (lookup.records.len(), &lookup.done[..]),
+        (2, &done_destinations[..])
     );
 
     // Replayed events with the provider's sequence go behind those in the order of the queue.
@@ -327,7 +327,6 @@ async fn keys_are_found_by_due_time_and_counted_by_tenant(parking: &impl Parking
 async fn a_parked_key_is_one_entry_for_all_of_its_destinations(parking: &impl Parking) {
     let backlog = worker_backlog(parking);
     fill(parking, "a", 1).await;
-    assert!(backlog.store.lookup("a", "").await.unwrap().may_be_parked);
     for (key, destination) in [("a", "one"), ("a", "two"), ("a!", "one"), ("b", "two")] {
         park(&backlog, destination, key, 1).await;
         add(&backlog, destination, entry(key, 2, DUE_NOW)).await;
@@ -355,7 +354,6 @@ async fn a_parked_key_is_one_entry_for_all_of_its_destinations(parking: &impl Pa
         (amount(parking).await.keys, totals(&backlog).await),
         (0, vec!["three a 1".to_owned()])
     );
-    assert!(!backlog.store.lookup("a", "").await.unwrap().may_be_parked);
 }
 
 async fn an_operator_changes_a_key_during_an_attempt(parking: &impl Parking) {
@@ -488,9 +486,8 @@ async fn the_latest_change_is_the_newest_audit_record_after_a_time(parking: &imp
     assert_eq!(store.latest_change(0).await.unwrap(), None);
     let newest_time = NOON + 10;
     for at in [NOON, newest_time] {
-        let mut change = Change::retry_for(&sample("a", "a0", 0), at);
-        change.steps.clear();
-        store.change_for_all(&change).await.unwrap();
+        let audit = Audit::retry_for(&sample("a", "a0", 0), at);
+        store.write_audit(&audit).await.unwrap();
     }
     for (after, expected) in [
         (0, Some(newest_time)),
@@ -560,7 +557,7 @@ async fn concurrent_writers_agree_with_a_model(parking: &impl Parking) {
 }
 
 #[tokio::test]
-async fn a_database_has_no_backlog_until_its_migration_and_running_workers_keep_their_rights() {
+async fn a_database_is_usable_after_its_migration_and_workers_keep_their_rights() {
     let sql = hookgate_backends::postgres::Postgres::shared()
         .database()
         .await
@@ -577,9 +574,10 @@ async fn a_database_has_no_backlog_until_its_migration_and_running_workers_keep_
     let running_worker = PostgresParking::new(as_role.clone());
     let other_worker = PostgresParking::new(as_role);
     let store = &*worker_backlog(&running_worker).store;
-    fill(&running_worker, "old", 2).await;
-    assert!(store.lookup("old", "").await.unwrap().may_be_parked);
-    assert!(!BacklogSettings::read(store).await.unwrap().is_supported);
+    let error = store.overview().await.unwrap_err();
+    assert!(
+        error.to_string().contains("hint: run `hookgate migrate`") && !error.is_missing_store()
+    );
 
     DatabaseSettings::from_url(&sql.url)
         .unwrap()
@@ -593,11 +591,6 @@ async fn a_database_has_no_backlog_until_its_migration_and_running_workers_keep_
     )
     .await;
     assert_eq!(store.lookup("a", "").await.unwrap().records.len(), 1);
-    assert_eq!(ids(&running_worker, "old").await, ["old0", "old1"]);
-    assert!(
-        !BacklogSettings::read(store).await.unwrap().is_enabled,
-        "an older worker may be running"
-    );
 }
 
 async fn concurrent_lookups_get_their_own_results(parking: &impl Parking) {
@@ -607,17 +600,13 @@ async fn concurrent_lookups_get_their_own_results(parking: &impl Parking) {
     parking.progress("c", &["app".to_owned()]).await.unwrap();
     let summary = async |name: &str| {
         let lookup = backlog.store.lookup(name, name).await.ok()?;
-        Some((
-            lookup.may_be_parked,
-            lookup.records.len(),
-            lookup.done.len(),
-        ))
+        Some((lookup.records.len(), lookup.done.len()))
     };
     // PostgreSQL rejects the last name.
     for last in ["e", "\0"] {
         let summaries =
             futures_util::future::join_all(["a", "b", "c", "d", last].map(&summary)).await;
-        let expected = [(true, 0, 0), (false, 1, 0), (false, 0, 1), (false, 0, 0)];
+        let expected = [(1, 0), (1, 0), (0, 1), (0, 0)];
         assert_eq!(summaries[..4], expected.map(Some));
     }
 }

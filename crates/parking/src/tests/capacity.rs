@@ -10,7 +10,6 @@ use hookgate_delivery::parking::KEYS_PAGE_SIZE;
 use hookgate_delivery::parking::backlog::Backlog;
 use hookgate_delivery::parking::backlog::key::{KeyBacklog, LeaseResult, RemovalReason};
 use hookgate_delivery::parking::backlog::record::{BacklogId, BacklogState, KeyRecord};
-use hookgate_delivery::parking::backlog::settings::ENABLED_SETTING;
 use ring::digest::{SHA256, digest};
 
 use super::backlog::{DUE_NOW, entry, worker_backlog};
@@ -345,7 +344,6 @@ async fn deliveries_cost_the_documented_capacity_units() {
     let parking = table.parking();
     let backlog = worker_backlog(&parking);
     let store = &*backlog.store;
-    store.put_setting(ENABLED_SETTING, "true").await.unwrap();
     table.proxy.take_usage();
     let mut costs = Vec::new();
     let mut count = |cause: &'static str| {
@@ -372,7 +370,7 @@ async fn deliveries_cost_the_documented_capacity_units() {
         costs.push((cause, read_units, write_units));
     }
     let expected = [
-        ("idle poll", 18, 0),
+        ("idle poll", 17, 0),
         ("check for commands", 1, 0),
         ("delivery to one destination", 2, 0),
         ("delivery to two destinations", 2, 2),

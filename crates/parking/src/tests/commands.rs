@@ -145,9 +145,11 @@ async fn a_key_with_many_events_is_fully_searched_and_dropped_and_every_id_is_au
 async fn replay_filters_on_every_event_and_retry_on_the_first(parking: &impl Parking) {
     fill(parking, "a", 1).await;
     let refund = sample("a", "a1", 1).with("paid", "refunded").received(500);
-    parking.follow(&refund, NOON).await.unwrap();
+    follow(parking, refund).await;
     let other_event = sample("b", "b0", 2).with("orders", "shop");
-    parking.park(&failed(other_event), NOON + 1).await.unwrap();
+    try_hold(parking, other_event, Some(rejection()), NOON + 1)
+        .await
+        .unwrap();
     for (selection, expected_for_retry, expected_for_replay) in [
         (r#"{"source":"acme/shop"}"#, "b", "b"),
         (r#"{"source":"/acme/*"}"#, "ab", "ab"),

@@ -1,8 +1,7 @@
 //! Tests that apply only to the file store.
 
-use redb::TableDefinition;
-
 use super::*;
+use crate::file::layout::AUDIT;
 
 #[test]
 fn only_its_owner_can_enter_a_new_directory() {
@@ -27,33 +26,14 @@ fn a_second_process_cannot_open_the_parking_file() {
 }
 
 #[tokio::test]
-async fn keys_and_audit_records_of_earlier_releases_are_read() {
-    let (directory, parking) = file_store();
-    fill(&parking, "a", 2).await;
-    drop(parking);
-    let database = redb::Database::open(directory.path().join("parking.redb")).unwrap();
-    let write = database.begin_write().unwrap();
-    let keys = TableDefinition::<&str, &[u8]>::new("keys");
-    let audit = TableDefinition::<u64, &[u8]>::new("audit");
-    let old_key = r#"{"state":"retry","since":7,"rate":5}"#;
-    let old_audit = r#"{"at":9,"keys":["a"],"what":"retry","who":"bob"}"#;
-    write
-        .open_table(keys)
-        .unwrap()
-        .insert("a", old_key.as_bytes())
-        .unwrap();
-    write
-        .open_table(audit)
-        .unwrap()
-        .insert(1, old_audit.as_bytes())
-        .unwrap();
-    write.commit().unwrap();
-    drop(database);
-
-    let parking = FileParking::open(directory.path()).unwrap();
-    let key = parking.take("a", NOON).await.unwrap().unwrap();
-    assert_eq!((key.events, key.rate, key.shares_rate), (2, 5, false));
-    assert_eq!(ids(&parking, "a").await, ["a0", "a1"]);
+async fn an_audit_record_without_optional_fields_is_read() {
+    let (_directory, parking) = file_store();
+    let write = parking.transact(|transaction| {
+        let record = br#"{"at":9,"keys":["a"],"what":"retry","who":"bob"}"#;
+        transaction.open_table(AUDIT)?.insert(1, &record[..])?;
+        Ok(())
+    });
+    write.await.unwrap();
     assert_eq!(parking.audit(9).await.unwrap()[0].who, "bob");
 }
 
@@ -65,8 +45,7 @@ async fn nothing_is_parked_in_a_file_that_is_no_longer_at_its_path() {
         ["parking.redb", "away"].map(|name| directory.path().join(name));
     std::fs::rename(&original_path, &moved_path).unwrap();
     let next_event = sample("a", "a1", 1);
-    let error = parking
-        .follow(&next_event, NOON)
+    let error = try_hold(&parking, next_event.clone(), None, NOON)
         .await
         .unwrap_err()
         .to_string();
@@ -74,14 +53,8 @@ async fn nothing_is_parked_in_a_file_that_is_no_longer_at_its_path() {
         error.contains("is no longer the file") && error.contains("put the original file back"),
         "{error}"
     );
-    assert!(
-        parking
-            .park(&failed(sample("b", "b0", 2)), NOON)
-            .await
-            .is_err()
-    );
     std::fs::rename(moved_path, original_path).unwrap();
-    assert!(parking.follow(&next_event, NOON).await.unwrap());
+    follow(&parking, next_event).await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -89,18 +62,20 @@ async fn the_file_shrinks_after_a_drain_and_a_backup_and_keeps_the_other_events(
     use std::time::Duration;
 
     let (directory, parking) = file_store();
-    let mut sequences = Vec::new();
     for number in 0..30 {
         let mut event = sample("a", &format!("a{number}"), number);
         event.body = "x".repeat(200_000);
-        sequences.push(event.sequence.clone());
-        parking.park(&failed(event), NOON).await.unwrap();
+        park_for_all(&parking, event).await;
     }
     let backup = parking.snapshot().unwrap();
-    for sequence in &sequences[..29] {
-        parking.finish("a", sequence).await.unwrap();
+    for number in 0..29 {
+        let skip = Command {
+            id: Some(format!("a{number}")),
+            ..command(CommandKind::Skip, None)
+        };
+        skip.run(&parking, NOON).await.unwrap();
     }
-    let store = parking.backlog().unwrap().0;
+    let store = parking.backlog();
     tokio::spawn(async move { store.reclaim_space().await });
     let size = || {
         directory
@@ -121,10 +96,7 @@ async fn the_file_shrinks_after_a_drain_and_a_backup_and_keeps_the_other_events(
 #[tokio::test]
 async fn damage_to_the_last_commit_before_a_kill_is_reported() {
     let (directory, parking) = file_store();
-    parking
-        .park(&failed(sample("a", "latest", 1)), NOON)
-        .await
-        .unwrap();
+    park_for_all(&parking, sample("a", "latest", 1)).await;
     // A copy of an open file is what a kill leaves behind.
     let mut bytes = std::fs::read(directory.path().join("parking.redb")).unwrap();
     let offset = bytes.windows(6).position(|text| text == b"latest").unwrap();
@@ -138,17 +110,17 @@ async fn damage_to_the_last_commit_before_a_kill_is_reported() {
 #[tokio::test]
 async fn damage_to_the_header_after_a_kill_does_not_roll_back_an_event() {
     let (directory, parking) = file_store();
-    parking
-        .park(&failed(sample("a", "latest", 1)), NOON)
-        .await
-        .unwrap();
+    park_for_all(&parking, sample("a", "latest", 1)).await;
     // The flag that selects a commit slot, and the root of each slot.
     for offset in [9, 64 + 8, 192 + 8] {
         let mut bytes = std::fs::read(directory.path().join("parking.redb")).unwrap();
         bytes[offset] ^= 1;
         let killed = tempfile::tempdir().unwrap();
         std::fs::write(killed.path().join("parking.redb"), bytes).unwrap();
-        let reopened_store = FileParking::open(killed.path()).unwrap();
-        assert_eq!(ids(&reopened_store, "a").await, ["latest"], "{offset}");
+        match FileParking::open(killed.path()) {
+            Ok(reopened) => assert_eq!(ids(&reopened, "a").await, ["latest"], "{offset}"),
+            // The last commit may have shortened the file, which makes the other slot unusable.
+            Err(error) => assert!(matches!(error, ParkingError::Damaged(_)), "{error}"),
+        }
     }
 }

@@ -87,44 +87,14 @@ async fn the_error_names_a_missing_table() {
 }
 
 #[tokio::test]
-async fn after_the_migration_a_lookup_finds_old_parked_keys_without_reading_their_partition() {
-    use aws_sdk_dynamodb::types::AttributeValue;
+async fn another_number_of_shards_is_rejected() {
     use hookgate_delivery::parking::backlog::store::BacklogStore as _;
     let table = Table::new().await;
     let parking = table.parking();
-    let delete_item = async |pk: &str, sk: &str| {
-        let request = table.client.delete_item().table_name(TABLE_NAME);
-        let request = request
-            .key("pk", AttributeValue::S(pk.into()))
-            .key("sk", AttributeValue::S(sk.into()));
-        request.send().await.unwrap();
-    };
-    fill(&parking, "a", 1).await;
-    // An earlier release writes no marker.
-    delete_item("key#a", "k#").await;
-    assert!(parking.lookup("a", "").await.unwrap().may_be_parked);
-
-    parking.put_setting("enabled", "true").await.unwrap();
-    parking.overview().await.unwrap();
-    assert!(
-        !parking.lookup("a", "").await.unwrap().may_be_parked,
-        "the partition `keys` is not read"
-    );
-    parking.add_markers(drop).await.unwrap();
-    assert!(parking.lookup("a", "").await.unwrap().may_be_parked);
-}
-
-#[tokio::test]
-async fn the_number_of_shards_is_recorded_and_another_number_is_rejected() {
-    use hookgate_delivery::parking::backlog::store::BacklogStore as _;
-    let table = Table::new().await;
-    let parking = table.parking();
-    parking.record_shards().await.unwrap();
-    assert_eq!(parking.setting_or_insert("shards", "").await.unwrap(), "8");
+    parking.put_setting("shards", "8").await.unwrap();
     parking.overview().await.unwrap();
 
     parking.put_setting("shards", "32").await.unwrap();
-    parking.record_shards().await.unwrap();
     let error = parking.overview().await.err().unwrap().to_string();
     assert!(error.contains("it has 32 shards"), "{error}");
 }

@@ -4,7 +4,7 @@ use hookgate_delivery::parking::backlog::key::{AddReason, RemovalReason};
 use hookgate_delivery::parking::backlog::record::KeyRecord;
 use hookgate_delivery::parking::backlog::store::{BacklogWrite, KeyChange};
 use hookgate_delivery::parking::erasure::drop_command;
-use hookgate_delivery::parking::usage::{KeyUsage, UsageMeter};
+use hookgate_delivery::parking::usage::KeyUsage;
 
 use super::backlog::{DUE_NOW, add, entry, worker_backlog};
 use super::*;
@@ -16,18 +16,14 @@ everywhere! {
 }
 
 /// Returns a tenant's number of parked events, and its bytes in units of 10,000.
-async fn usage(meter: &mut UsageMeter, parking: &impl Parking, tenant: &str) -> (u64, u64) {
-    let usage_by_tenant = meter
-        .measure(&*worker_backlog(parking).store)
-        .await
-        .unwrap();
+async fn usage(parking: &impl Parking, tenant: &str) -> (u64, u64) {
+    let usage_by_tenant = parking.backlog().usage().await.unwrap();
     let usage = usage_by_tenant.0.get(tenant).copied().unwrap_or_default();
     (usage.parked_events, usage.bytes / 10_000)
 }
 
 async fn usage_follows_waiting_and_parked_events(parking: &impl Parking) {
     let backlog = worker_backlog(parking);
-    let meter = &mut UsageMeter::new(NOON);
     let failure_reason = AddReason::Failed(FailureRecord {
         error: "\0\"usage\":{\"events\":x".into(),
         ..FailureRecord::default()
@@ -43,42 +39,30 @@ async fn usage_follows_waiting_and_parked_events(parking: &impl Parking) {
             add(&backlog, destination, new_entry).await;
         }
     }
-    assert_eq!(usage(meter, parking, "a").await, (2, 4));
+    assert_eq!(usage(parking, "a").await, (2, 4));
     run_command(parking, CommandKind::Skip, Some("a")).await;
-    assert_eq!(usage(meter, parking, "a").await, (1, 3));
+    assert_eq!(usage(parking, "a").await, (1, 3));
     let mut key = backlog.open("a", "app").await.unwrap();
     let first = key.first().await.unwrap().unwrap();
     key.remove(&first, RemovalReason::Delivered, None)
         .await
         .unwrap();
-    assert_eq!(usage(meter, parking, "a").await, (1, 2));
-    assert_eq!(usage(meter, parking, "b").await, (0, 2));
+    assert_eq!(usage(parking, "a").await, (1, 2));
+    assert_eq!(usage(parking, "b").await, (0, 2));
 
     for n in 1..=2 {
         let mut event = sample("c", &format!("c{n}"), n);
         event.body = "x".repeat(10_000);
-        parking.park(&failed(event), NOON).await.unwrap();
-        assert_eq!(usage(meter, parking, "acme").await, (n, n));
+        park_for_all(parking, event).await;
+        assert_eq!(usage(parking, "acme").await, (n, n));
     }
     for (action, left) in [(CommandKind::Skip, 1), (CommandKind::Drop, 0)] {
         run_command(parking, action, Some("c")).await;
-        assert_eq!(usage(meter, parking, "acme").await, (left, left));
+        assert_eq!(usage(parking, "acme").await, (left, left));
     }
 }
 
 async fn events_of_earlier_releases_are_not_counted(parking: &impl Parking) {
-    fill(parking, "c", 2).await;
-    assert_eq!(
-        usage(&mut UsageMeter::new(NOON + 1), parking, "acme").await,
-        (0, 0)
-    );
-    parking
-        .follow(&sample("c", "new", 9), NOON + 2)
-        .await
-        .unwrap();
-    let restarted_meter = &mut UsageMeter::new(NOON + 3);
-    assert_eq!(usage(restarted_meter, parking, "acme").await, (1, 0));
-
     let backlog = worker_backlog(parking);
     add(
         &backlog,
@@ -105,16 +89,16 @@ async fn events_of_earlier_releases_are_not_counted(parking: &impl Parking) {
         }])
         .await;
     add(&backlog, "app", entry("a", 2, DUE_NOW)).await;
-    assert_eq!(usage(restarted_meter, parking, "a").await, (1, 0));
+    assert_eq!(usage(parking, "a").await, (1, 0));
     run_command(parking, CommandKind::Skip, Some("a")).await;
-    assert_eq!(usage(restarted_meter, parking, "a").await, (1, 0));
+    assert_eq!(usage(parking, "a").await, (1, 0));
 }
 
 async fn a_deleted_tenant_is_erased_from_the_audit_records(parking: &impl Parking) {
     fill(parking, "acme.private", 2).await;
     fill(parking, "~private", 2).await;
     let other_event = sample("acme2.key", "other", 1).with("/acme/", "/acme2/");
-    parking.park(&failed(other_event), NOON).await.unwrap();
+    park_for_all(parking, other_event).await;
     run_command(parking, CommandKind::Skip, None).await;
     drop_command("acme").run(parking, NOON + 1).await.unwrap();
     worker_backlog(parking)
@@ -135,15 +119,7 @@ async fn a_deleted_tenant_is_erased_from_the_file_after_a_backup_and_a_restart()
         let bytes = std::fs::read(directory.path().join("parking.redb")).unwrap();
         String::from_utf8_lossy(&bytes).contains("private")
     };
-    // The idempotency keys of unacknowledged events remain. Like real ones, these do not contain the ids.
-    let event = |n: u64| Event {
-        effect: format!("digest{n}"),
-        ..sample("acme.private", &format!("private{n}"), n)
-    };
-    parking.park(&failed(event(0)), NOON).await.unwrap();
-    for n in 1..20 {
-        assert!(parking.follow(&event(n), NOON).await.unwrap());
-    }
+    fill(&parking, "acme.private", 20).await;
     add(&worker_backlog(&parking), "app", entry("b", 1, DUE_NOW)).await;
     let backup = parking.snapshot().unwrap();
     drop_command("acme").run(&parking, NOON).await.unwrap();

@@ -3,13 +3,12 @@
 //! A worker that finds no message polls. `LISTEN` does not work through a transaction pooler, and `NOTIFY` would make
 //! the commits of all gateways wait for each other.
 
-use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use hookgate_backend::queue::consume::QueueId;
 use hookgate_backend::store::StoreError;
-use hookgate_delivery::broker::{BATCH_SIZE, Broker, BrokerError, Pulled};
+use hookgate_delivery::broker::{Broker, BrokerError, Pulled};
 use tokio::sync::Notify;
 use tokio::time::{Instant, timeout_at};
 use tokio_postgres::Row;
@@ -118,8 +117,6 @@ pub struct PostgresBroker {
     visibility: Duration,
     updates: BatchedStatement<UpdateCall>,
     poll: Mutex<PollState>,
-    /// Whether the schema is known to limit the messages of one key. Otherwise a large pull could let one key fill the worker.
-    limits_keys: AtomicBool,
     /// Ends a pause, because this worker has released a key that has more messages.
     released: Notify,
     interrupt: CancellationToken,
@@ -139,7 +136,6 @@ impl PostgresBroker {
             id,
             visibility,
             poll: Mutex::default(),
-            limits_keys: AtomicBool::new(false),
             released: Notify::new(),
             interrupt: CancellationToken::new(),
         }
@@ -165,7 +161,6 @@ impl PostgresBroker {
         if let Some(last) = rows.last() {
             // No name sorts between a name and this one.
             self.poll_state().next_tenant = [last.get("owner"), "\u{1}"].concat();
-            self.limits_keys.store(last.get("limits_keys"), Relaxed);
         }
         for moved in rows.extract_if(.., |row| row.get("is_moved")) {
             tracing::warn!(
@@ -284,11 +279,7 @@ impl Broker for PostgresBroker {
     }
 
     fn max_batch_size(&self) -> usize {
-        if self.limits_keys.load(Relaxed) {
-            MAX_BATCH_SIZE
-        } else {
-            BATCH_SIZE
-        }
+        MAX_BATCH_SIZE
     }
 
     fn max_deletion_delay(&self) -> Duration {

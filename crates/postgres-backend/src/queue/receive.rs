@@ -10,12 +10,9 @@ use crate::client::{Client, parameter};
 
 /// Returns at most 96 KiB of contents. A result that filled the socket's buffers would keep the transaction open, and its
 /// keys locked, for as long as the worker is frozen.
-///
-/// `limits_keys` is true from schema version 7, which returns at most 10 messages of each key.
 pub(super) const RECEIVE_SQL: &str = "
     SELECT owner, key, number, received, is_moved, crc,
-        CASE WHEN sum(octet_length(stored)) OVER (ROWS UNBOUNDED PRECEDING) <= 98304 THEN stored END AS stored,
-        (SELECT to_regproc('{schema}.queue_past_receives') IS NOT NULL) AS limits_keys
+        CASE WHEN sum(octet_length(stored)) OVER (ROWS UNBOUNDED PRECEDING) <= 98304 THEN stored END AS stored
     FROM {schema}.queue_receive($1, $2, $3, $4, $5, $6, $7)";
 
 /// Returns the contents of the first messages, until they exceed 4 MiB. That of an expired message is null.

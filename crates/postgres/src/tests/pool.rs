@@ -21,7 +21,7 @@ fn named(sql: &Sql, url: &str) -> DatabaseSettings {
 }
 
 fn store(settings: &DatabaseSettings, purpose: Purpose) -> Database {
-    Database::for_store(settings.clone(), RequiredVersion::Inbox, purpose)
+    Database::for_store(settings.clone(), purpose)
 }
 
 async fn select(database: &Database, expression: &str) -> Result<String, Failure> {

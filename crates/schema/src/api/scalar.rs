@@ -57,7 +57,7 @@ pub enum NumberOrText {
     Text(#[serde(deserialize_with = "text_or_fraction")] String),
 }
 
-/// A fraction is stored as a string, because the previous release could not load it as a number.
+/// A fraction is stored as a string.
 fn text_or_fraction<'de, D: Deserializer<'de>>(from: D) -> Result<String, D::Error> {
     match Value::deserialize(from)? {
         Value::Number(number) if number.is_f64() => Ok(number.to_string()),

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use hookgate_control::{ExpectedStore, Follower};
+use hookgate_control::{ExpectedStore, Follower, SNAPSHOT_FILE, WORKER_SNAPSHOT_FILE};
 use hookgate_embedded::identity::QueueIdentity;
 use hookgate_settings::aws_environment::AwsEnvironment;
 use hookgate_settings::{LoadedConfig, Settings};
@@ -11,10 +11,6 @@ use hookgate_telemetry::target;
 use hookgate_worker::hosted::ParkingHandle;
 use tokio::task::spawn_blocking;
 use tokio::time::{sleep, timeout};
-
-/// The names of the snapshots in `api.path`. Both roles may run in one directory.
-pub(super) const SNAPSHOT_FILE: &str = "snapshot.sqlite";
-pub(super) const WORKER_SNAPSHOT_FILE: &str = "worker-snapshot.sqlite";
 
 /// The time that a call to the parking store may take.
 const TIMEOUT: Duration = Duration::from_secs(5);

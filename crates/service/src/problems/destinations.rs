@@ -126,10 +126,10 @@ fn candidates(survey: &Survey) -> Vec<(String, Candidate<'_>)> {
 
 impl Candidate<'_> {
     /// Returns the start of the pause. That of a held backlog is the tenant's.
-    fn paused_since(&self, survey: &Survey, name: &str) -> Option<Timestamp> {
+    fn paused_since(&self, name: &str) -> Option<Timestamp> {
         self.backlog?
             .paused_since
-            .filter(|_| !is_held(survey, name))
+            .filter(|_| !is_held_backlog(name))
     }
 
     fn into_problem(
@@ -138,7 +138,7 @@ impl Candidate<'_> {
         name: &str,
         details: BacklogDetails,
     ) -> Option<ListedProblem> {
-        let paused_since = self.paused_since(survey, name);
+        let paused_since = self.paused_since(name);
         let is_old = (details.oldest).is_some_and(|at| at + MAX_BACKLOG_AGE_MS <= survey.now);
         let backlog = |text| ListedProblem::new(ProblemKind::Backlog, text);
         let mut problem = match self.failure {
@@ -147,7 +147,7 @@ impl Candidate<'_> {
             }
             Some(failure) => failure,
             None if details.error.is_some() => backlog("some keys keep failing, and are retried"),
-            None if is_old && is_held(survey, name) => backlog("events wait to be routed"),
+            None if is_old && is_held_backlog(name) => backlog("events wait to be routed"),
             None if is_old => backlog("events have waited for more than a minute"),
             None => return None,
         };
@@ -167,10 +167,6 @@ impl Candidate<'_> {
         }
         Some(problem)
     }
-}
-
-fn is_held(survey: &Survey, name: &str) -> bool {
-    (survey.owner_of(name)).is_some_and(|owner| is_held_backlog(name, owner))
 }
 
 /// Reads as many backlogs as the time allows. Returns `None` if the store fails, or answers for none of them.
@@ -201,7 +197,7 @@ pub(super) async fn find(
     let mut candidates = candidates(survey);
     candidates.sort_by_key(|(_, candidate)| Reverse(candidate.events));
     let needs_details =
-        |name: &str, it: &Candidate<'_>| it.events > 0 && it.paused_since(survey, name).is_none();
+        |name: &str, it: &Candidate<'_>| it.events > 0 && it.paused_since(name).is_none();
     let names = candidates
         .iter()
         .filter(|(name, it)| needs_details(name, it));

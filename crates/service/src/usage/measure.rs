@@ -13,7 +13,7 @@ use arc_swap::ArcSwap;
 use hookgate_backend::queue::TenantId;
 use hookgate_delivery::parking::backlog::store::BacklogStore;
 use hookgate_delivery::parking::kept::tenant_of_copy;
-use hookgate_delivery::parking::usage::{UsageByTenant, UsageMeter};
+use hookgate_delivery::parking::usage::UsageByTenant;
 use hookgate_ingest::storage::{Disk, LocalUsage, StorageLedger};
 use hookgate_payloads::Directory;
 use hookgate_settings::Settings;
@@ -46,7 +46,6 @@ const COMMIT_TIME: Duration = Duration::from_millis(200);
 const STALE_AFTER: Duration = Duration::from_secs(30);
 
 struct ParkingReader {
-    meter: UsageMeter,
     read_at: Instant,
     is_failing: bool,
     /// The number of records that the latest measurement has read.
@@ -54,9 +53,8 @@ struct ParkingReader {
 }
 
 impl ParkingReader {
-    fn new(sources: &UsageSources) -> Self {
+    fn new() -> Self {
         Self {
-            meter: UsageMeter::new(sources.gateway.clock.wall_ms()),
             read_at: Instant::now(),
             is_failing: false,
             records: 0,
@@ -64,7 +62,7 @@ impl ParkingReader {
     }
 
     async fn read(&mut self, store: &dyn BacklogStore, ledger: &StorageLedger) {
-        let result = self.meter.measure(store).await;
+        let result = store.usage().await;
         let was_failing = std::mem::replace(&mut self.is_failing, result.is_err());
         ledger.is_incomplete.store(self.is_failing, Relaxed);
         let usage = match result {
@@ -116,20 +114,10 @@ async fn wait_while_idle(ledger: &StorageLedger, started_at: Instant, records: u
     }
 }
 
-/// Records from when parked events count. A worker does this for gateways that start later, or cannot write.
-pub(super) async fn record_start(sources: UsageSources) {
-    let mut meter = UsageMeter::new(sources.gateway.clock.wall_ms());
-    while let Some(parking) = sources.parking()
-        && meter.counted_since(&*parking.store()).await.is_err()
-    {
-        sleep(SHARED_PAUSE).await;
-    }
-}
-
 /// Measures a parking store in DynamoDB or PostgreSQL. Never returns.
 pub(super) async fn measure_shared_parking(sources: UsageSources) {
     let mut previous_elapsed = Duration::ZERO;
-    let mut reader = ParkingReader::new(&sources);
+    let mut reader = ParkingReader::new();
     loop {
         let started_at = Instant::now();
         let store = sources.parking().map(|parking| parking.store());
@@ -154,7 +142,7 @@ pub(super) async fn measure_shared_parking(sources: UsageSources) {
 /// Measures the other stores in the order in which events pass through them, so that none is missed. Never returns.
 pub(super) async fn measure_local_stores(sources: UsageSources, live: Arc<ArcSwap<ActiveConfig>>) {
     let ledger = sources.ledger();
-    let mut reader = ParkingReader::new(&sources);
+    let mut reader = ParkingReader::new();
     let mut previous = Duration::ZERO;
     let read_disks = |mut local: HashMap<TenantId, LocalUsage>| {
         let active_config = live.load_full();

@@ -157,10 +157,6 @@ impl Broker for LocalBroker {
         Some(self.queues.policy().max_receives.into())
     }
 
-    async fn retention_period(&self) -> Option<Duration> {
-        self.queues.policy().expiry(self.queue)
-    }
-
     async fn query_retention(&self) -> Result<Duration, BrokerError> {
         Ok(self.queues.policy().retention_for(self.queue))
     }

@@ -2,6 +2,7 @@
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
+use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -21,11 +22,11 @@ use hookgate_parking::any::{AnyParking, ParkingSettings};
 use hookgate_parking::file::layout::ADMIN_FILE;
 use hookgate_payloads::{PayloadLocation, PayloadStore};
 use hookgate_schema::LimitScope;
-use hookgate_worker_aws::queue_limits;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
 use super::lost_stores;
+use super::parking_format;
 use super::plan::{RemoteQueues, WorkerPlan};
 use super::trace::start_span;
 use crate::replays;
@@ -37,6 +38,7 @@ pub struct WorkerInstance<D = ConfiguredDestination> {
     payloads: Option<Arc<PayloadStore>>,
     limits: Limits,
     parking: ParkingSettings,
+    awaits_migration: AtomicBool,
     /// Held while the routing is replaced.
     change_lock: Mutex<()>,
 }
@@ -75,6 +77,7 @@ impl<D: Deliver> WorkerInstance<D> {
             payloads,
             limits: plan.limits,
             parking: plan.parking,
+            awaits_migration: AtomicBool::new(false),
             change_lock: Mutex::default(),
         })
     }
@@ -126,14 +129,31 @@ impl<D: Deliver> WorkerInstance<D> {
         let Some((queue, dead_letters)) = queues.next() else {
             return;
         };
+        let is_current = parking_format::wait(
+            &self.work.parking,
+            &self.work.telemetry,
+            &self.awaits_migration,
+        );
+        if (self.work.stop.run_until_cancelled(is_current).await).is_some() {
+            self.deliver((queue, dead_letters), queues.zip(names.iter().copied()))
+                .await;
+        }
+        // The store is still locked, so the file cannot belong to the next worker.
+        let _ = self.admin_file().map(std::fs::remove_file);
+    }
+
+    async fn deliver<B: Broker>(
+        &self,
+        (queue, dead_letters): (B, Option<B>),
+        separate_queues: impl Iterator<Item = ((B, Option<B>), &String)>,
+    ) {
         let engine = Engine::new(
             queue,
             dead_letters,
             Arc::clone(&self.work),
             self.limits.clone(),
         );
-        let other_engines: Vec<_> = queues
-            .zip(names)
+        let other_engines: Vec<_> = separate_queues
             .map(|((queue, dead), name)| engine.for_queue(name, queue, dead))
             .collect();
         let mut background_tasks = JoinSet::new();
@@ -156,8 +176,6 @@ impl<D: Deliver> WorkerInstance<D> {
         engine.run_with(&other_engines).await;
         replay_tasks.join_next().await;
         background_tasks.shutdown().await;
-        // The store is still locked, so the file cannot belong to the next worker.
-        let _ = self.admin_file().map(std::fs::remove_file);
     }
 
     fn watch_stores(&self, tasks: &mut JoinSet<()>) {
@@ -175,8 +193,11 @@ impl<D: Deliver> WorkerInstance<D> {
         }
     }
 
-    /// Describes the loss of the parking store, if it is not the one that this worker started with.
-    pub fn parking_loss(&self) -> Option<&'static str> {
+    /// Describes why the parking store cannot be used, if it needs a migration or is not the one that this worker started with.
+    pub fn parking_problem(&self) -> Option<&'static str> {
+        if self.awaits_migration.load(Relaxed) {
+            return Some(parking_format::MIGRATION_MESSAGE);
+        }
         (self.work.telemetry.parking_lost.get() > 0).then_some(lost_stores::PARKING_LOST_MESSAGE)
     }
 
@@ -190,20 +211,6 @@ impl<D: Deliver> WorkerInstance<D> {
                 tracing::warn!(target: log_target::WORKER, "{changed}");
             }
         });
-        let max_age = self.work.routing.load().max_age();
-        // With a dead-letter queue or a backlog, the worker stores an event at its last receive, which keeps the order.
-        if let (None, Some(max_age)) = (&queues.dead_letters, max_age) {
-            let queue = queues.client(&queues.events).await;
-            let backlog = self.work.backlog.clone();
-            warning.spawn(async move {
-                if let Some(runtime) = backlog {
-                    runtime.loaded.cancelled().await;
-                    if !runtime.backlog.is_enabled() {
-                        queue_limits::warn_of_early_dead_letters(queue, max_age).await;
-                    }
-                }
-            });
-        }
         let names: Vec<_> = queues.separate.keys().collect();
         self.run_all(queues.clients().await, &names).await;
         // The tasks keep the parking store open.

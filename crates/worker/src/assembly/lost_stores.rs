@@ -103,7 +103,7 @@ async fn check<F: Future<Output = Option<bool>>>(
     mark: impl FnOnce(String) -> F,
 ) -> Option<()> {
     let backlog = parking.backlog_store();
-    let mut settings = backlog.overview().await.ok()?.settings?;
+    let mut settings = backlog.overview().await.ok()?.settings;
     let name = format!("identity:marker:{store}");
     let was_absent = mark(settings.remove(STORE_ID)?).await?;
     if !settings.contains_key(&name) {

@@ -99,8 +99,7 @@ pub(crate) fn load_migration_targets(path: &Path) -> Result<MigrationTargets, Pr
         );
         Some(MigrationTargets {
             databases: read_databases(&file, loader),
-            parking: None,
-            proxy: None,
+            ..MigrationTargets::default()
         })
     });
     Ok(loaded?.settings)

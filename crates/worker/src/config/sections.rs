@@ -332,15 +332,12 @@ impl WorkerSections {
         self.read(environment, read_parking)
     }
 
-    /// Returns the databases and the parking store. Reads only their secrets.
+    /// Returns the shared stores. Reads only their secrets.
     pub fn migration_targets(
         &self,
         environment: &dyn Environment,
-        is_revert: bool,
     ) -> Result<MigrationTargets, Vec<Problem>> {
-        self.read(environment, |file, loader| {
-            migration_targets(file, is_revert, loader)
-        })
+        self.read(environment, migration_targets)
     }
 
     /// Returns the tenant that owns a destination, if there is one.

@@ -22,6 +22,7 @@ use hookgate_engine::notify::silence::{self, Observation, SourceActivity};
 use hookgate_engine::notify::store::report_source;
 use hookgate_history::Recorder;
 use hookgate_message::selector;
+use hookgate_migrate::parking::old_keys::expect_no_old_keys;
 use hookgate_net::proxy::Proxy;
 use hookgate_parking::any::{AnyParking, ParkingSettings};
 
@@ -180,6 +181,7 @@ impl ParkingHandle {
         destination: Option<&str>,
         history: Recorder,
     ) -> Result<DetailedReport, ParkingError> {
+        expect_no_old_keys(&self.parking).await?;
         let related_stores = self.related_stores(history);
         let scope = scope_of(destination);
         Box::pin(command.page_in(&*self.parking, scope, unit, &related_stores, wall_ms())).await
@@ -230,6 +232,7 @@ impl ParkingHandle {
         destinations: Option<&[String]>,
         history: Recorder,
     ) -> Result<DetailedReport, ParkingError> {
+        expect_no_old_keys(&self.parking).await?;
         let name = selector::name_within(tenant, command.which.source.as_deref().unwrap_or("*"));
         let mut page_command = Command {
             which: KeyFilter {
@@ -290,10 +293,10 @@ impl WorkerInstance {
     /// Pauses or resumes a destination for all workers, and for this one at once. Resuming also closes its circuit breaker.
     pub async fn set_paused(&self, name: &str, is_paused: bool) -> Result<(), ParkingError> {
         let routing = self.work.routing.load_full();
-        match self.work.backlog.as_ref().zip(routing.get(name)) {
-            Some((backlog, active)) => {
+        match routing.get(name) {
+            Some(active) => {
                 let state = (&active.stored_pause, &active.destination.breaker);
-                backlog.set_paused(name, is_paused, state).await
+                self.work.backlog.set_paused(name, is_paused, state).await
             }
             None => {
                 ParkingHandle::from_worker(self)

@@ -10,7 +10,7 @@ use hookgate_delivery::processed::Processed;
 use hookgate_engine::telemetry::Backlog;
 use hookgate_message::Received;
 use hookgate_postgres::session::{Parameter, Session};
-use hookgate_postgres::{Database, DatabaseSettings, RequiredVersion};
+use hookgate_postgres::{Database, DatabaseSettings};
 
 /// Leases the first row of each key that sorts after `$2`. The query skips through the index from key to key, so it
 /// never reads the later rows of a key. The lease time is counted from the end of that search.
@@ -112,10 +112,7 @@ pub(crate) struct Outbox(Database);
 
 impl Outbox {
     pub fn new(settings: DatabaseSettings) -> Self {
-        Self(Database::with_required_version(
-            settings,
-            RequiredVersion::Outbox,
-        ))
+        Self(Database::new(settings))
     }
 
     pub fn schema(&self) -> &str {

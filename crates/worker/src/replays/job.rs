@@ -228,10 +228,7 @@ impl<D: Deliver, P: Parking> Job<D, P> {
         let mut keys: HashSet<_> = pending.map(|event| event.group.as_str()).collect();
         let backlog = self.work.parking.backlog();
         for key in keys.clone() {
-            let has_backlog = match &backlog {
-                Some(backlog) => !backlog.0.records(key).await?.is_empty(),
-                None => false,
-            };
+            let has_backlog = !backlog.records(key).await?.is_empty();
             if !has_backlog && self.work.parking.key(key).await?.is_none() {
                 keys.remove(key);
             }

@@ -108,7 +108,7 @@ fn update_tenant(
     })
 }
 
-/// Omits the fields that are not set, because a gateway of an earlier release rejects them.
+/// Omits the fields that are not set.
 fn new_settings(inherit: bool, display_name: Option<&str>) -> Value {
     let mut settings = json!({});
     if inherit {

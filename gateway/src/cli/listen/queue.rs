@@ -51,8 +51,6 @@ impl QueueFollower<'_> {
                     if !is_unreachable {
                         self.forwarder
                             .print_line("the gateway is unreachable: waiting for it")?;
-                        // Older gateways report no run id, so the cursor cannot detect their restart. Rewind it here.
-                        cursor.after = 0;
                         is_unreachable = true;
                     }
                     sleep(POLL_INTERVAL).await;

@@ -78,13 +78,13 @@ impl ConfigFile {
         }
     }
 
-    /// Migrates the configured databases and parking store.
+    /// Migrates the configured shared stores.
     pub(in crate::cli) fn migrate(
         &self,
         options: &commands::MigrateOptions,
         out: &mut dyn Write,
     ) -> Result<(), CommandError> {
-        let load_databases = |is_revert| {
+        let load_databases = || {
             if let Some(relay) = RelayConfig::find(&self.config) {
                 return relay.migration_targets();
             }
@@ -95,7 +95,7 @@ impl ConfigFile {
             let sections = &loaded.settings.worker.sections;
             fetched.fetch_secrets(&loaded.settings, &sections.database_references());
             expect_parking(&loaded, &fetched)?;
-            let targets = sections.migration_targets(&fetched, is_revert);
+            let targets = sections.migration_targets(&fetched);
             targets.map_err(|found| config_error_with_locations(&loaded, found))
         };
         options.run(load_databases, out)

@@ -10,9 +10,10 @@ use hookgate_tests::worker::{Destination, Worker};
 use http::HeaderMap;
 use serde_json::{Value, json};
 use tempfile::TempDir;
+use tokio::process::Command;
 
 use super::remote_store::RemoteStore;
-use super::{copy, worker_file};
+use super::{copy, kills, worker_file};
 use crate::setup;
 
 /// The configuration of the separate worker.
@@ -190,14 +191,22 @@ impl Deployment {
         self.gateway.queued_events().await
     }
 
-    /// Runs a command with the worker's configuration, and expects this exit code.
-    pub async fn run(&self, arguments: &str, code: i32) -> Output {
+    pub fn command(&self, arguments: &str) -> Command {
         let mut command = gateway::command(self.directory.path());
         command
             .args(arguments.split(' '))
             .args(["--config", WORKER_FILE])
             .envs(self.environment());
-        let output = command.output().await.expect("the worker runs");
+        command
+    }
+
+    /// Runs a command with the worker's configuration, and expects this exit code.
+    pub async fn run(&self, arguments: &str, code: i32) -> Output {
+        let output = self
+            .command(arguments)
+            .output()
+            .await
+            .expect("the worker runs");
         assert_eq!(output.status.code(), Some(code), "{arguments}: {output:?}");
         output
     }
@@ -220,9 +229,23 @@ impl Deployment {
             copy(&self.fixtures.join("parking"), &parking);
         }
         self.remote.load(&self.fixtures).await;
-        if self.store == Stores::Postgres {
-            self.run("migrate", 0).await;
+    }
+
+    /// Migrates the parking store, with a kill after each step.
+    pub async fn migrate(&self) {
+        if self.store == Stores::File {
+            kills::kill_worker(|| self.command("serve --role worker")).await;
+        } else {
+            kills::migrate_with_kills(|| self.command("migrate")).await;
         }
+    }
+
+    /// Replaces a text in the worker's configuration.
+    pub fn edit(&self, old: &str, new: &str) {
+        let file = self.directory.path().join(WORKER_FILE);
+        let config = fs::read_to_string(&file).expect("a configuration");
+        assert!(config.contains(old), "{config}");
+        fs::write(file, config.replace(old, new)).expect("a file");
     }
 
     /// Writes the parking store into the release's fixtures. No worker may be running.

@@ -23,8 +23,10 @@ async fn record(release: &str, store: Stores) {
         return;
     }
     let deployment = Deployment::start(release, store).await;
-    if store == Stores::Postgres {
+    if store != Stores::File {
         deployment.run("migrate", 0).await;
+    }
+    if store == Stores::Postgres {
         deployment.remote.database().query(APPLICATION_SQL).await;
     }
     let mut responses = Map::new();

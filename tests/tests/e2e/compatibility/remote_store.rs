@@ -3,6 +3,7 @@
 use std::fs;
 use std::path::Path;
 
+use aws_sdk_dynamodb::types::AttributeValue;
 use hookgate_backends::aws::Aws;
 use hookgate_backends::postgres::{self, Postgres, Sql};
 use hookgate_backends::redis::Redis;
@@ -82,6 +83,55 @@ impl RemoteStore {
                 .replace("@SQS@", queue.as_ref().map_or("", |queue| &queue.url)),
             Self::Redis(server) => text.replace("@REDIS@", &server.url()),
             Self::Postgres(database) => text.replace("@POSTGRES@", &database.url),
+        }
+    }
+
+    pub async fn remove_parking_setting(&self, name: &str) {
+        match self {
+            Self::DynamoDb { client, .. } => {
+                let text = |text: &str| AttributeValue::S(text.into());
+                let request = client.delete_item().table_name(PARKING_TABLE.0);
+                let request = request.key("pk", text("settings")).key("sk", text(name));
+                request.send().await.expect("the setting is removed");
+            }
+            Self::Postgres(database) => {
+                let sql = format!("DELETE FROM hookgate.backlog_settings WHERE name = '{name}'");
+                database.query(&sql).await;
+            }
+            Self::None | Self::Redis(_) => panic!("the parking store is a file"),
+        }
+    }
+
+    /// Leases every key that is marked for retry, as a worker of 0.4.0 does at each poll.
+    pub async fn poll_as_old_worker(&self) {
+        match self {
+            Self::DynamoDb { client, .. } => {
+                let text = |text: &str| AttributeValue::S(text.into());
+                let query = client.query().table_name(PARKING_TABLE.0);
+                let query = query.key_condition_expression("pk = :keys");
+                let keys = query
+                    .expression_attribute_values(":keys", text("keys"))
+                    .send();
+                for key in keys.await.expect("the keys are read").items() {
+                    let lease = client.update_item().table_name(PARKING_TABLE.0);
+                    let lease = lease.key("pk", text("keys")).key("sk", key["sk"].clone());
+                    // The condition fails if the key is gone, or is not marked.
+                    let _ = lease
+                        .update_expression("SET #worker = :worker")
+                        .condition_expression("#state = :retry")
+                        .expression_attribute_names("#worker", "worker")
+                        .expression_attribute_names("#state", "state")
+                        .expression_attribute_values(":worker", text("old"))
+                        .expression_attribute_values(":retry", text("retry"))
+                        .send()
+                        .await;
+                }
+            }
+            Self::Postgres(database) => {
+                let lease = "UPDATE hookgate.parked_keys SET taken_by = 'old' WHERE is_retried";
+                database.query(lease).await;
+            }
+            Self::None | Self::Redis(_) => panic!("the parking store is a file"),
         }
     }
 

@@ -185,7 +185,8 @@ async fn assert_upgrade_keeps_state(release: &str, store: Stores, archive: &str)
     let state: RecordedState = serde_json::from_value(state).unwrap();
 
     // Without a worker nothing changes, except that a spilled event joins the end of the queue.
-    site.start("serve --role gateway").await;
+    let kills = site.start_with_kills().await;
+    assert!(kills > 0 || store != Stores::File || archive == BACKUP_ARCHIVE);
     let mut queue = site.queued().await;
     queue.truncate(state.queue.len());
     assert_superset(&json!(queue), &json!(state.queue));
@@ -194,12 +195,14 @@ async fn assert_upgrade_keeps_state(release: &str, store: Stores, archive: &str)
     }
     assert_tokens_keep_their_roles(&site, &state).await;
     // The usage of a tenant has series only while its events wait.
-    let (usage_metrics, other_metrics) = state.metrics.iter().cloned().partition(|name| {
-        name.starts_with("hookgate_tenant_usage") || name.starts_with("hookgate_tenant_limit")
-    });
+    let (usage_metrics, mut other_metrics): (BTreeSet<_>, _) =
+        state.metrics.iter().cloned().partition(|name| {
+            name.starts_with("hookgate_tenant_usage") || name.starts_with("hookgate_tenant_limit")
+        });
     until_metrics_exist(&site, usage_metrics).await;
     site.stop().await;
 
+    site.migrate_parking_file().await;
     let requests = deliver_everything(&mut site).await;
     for (name, before) in &state.requests {
         assert_superset(&requests[name], before);
@@ -218,6 +221,7 @@ async fn assert_upgrade_keeps_state(release: &str, store: Stores, archive: &str)
             response
         );
     }
+    other_metrics.retain(|name| !name.starts_with("hookgate_worker_backlog_enabled"));
     until_metrics_exist(&site, other_metrics).await;
 }
 

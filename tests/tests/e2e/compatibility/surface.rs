@@ -21,8 +21,10 @@ async fn output(line: &str) -> String {
 /// The commands of earlier releases that the changelog declares as removed.
 const REMOVED_COMMANDS: [&str; 2] = ["hookgate replay", "hookgate parked replay"];
 
-/// The beginnings of the names that only the program `hookgate-worker` had.
-const REMOVED_WITH_THE_WORKER: [&str; 3] = [
+/// The beginnings of the names that went with the program `hookgate-worker`, and with turning the backlog off.
+const REMOVED_PREFIXES: [&str; 5] = [
+    "hookgate migrate --revert",
+    "metric hookgate_worker_backlog_enabled ",
     "hookgate-worker",
     "metric hookgate_worker_history_",
     "metric hookgate_worker_trace_",
@@ -32,9 +34,7 @@ const REMOVED_WITH_THE_WORKER: [&str; 3] = [
 pub fn is_removed(name: &str) -> bool {
     let (command, _) = name.split_once(" --").unwrap_or((name, ""));
     REMOVED_COMMANDS.contains(&command)
-        || REMOVED_WITH_THE_WORKER
-            .iter()
-            .any(|start| name.starts_with(start))
+        || REMOVED_PREFIXES.iter().any(|start| name.starts_with(start))
 }
 
 /// Returns every command, alone and with each of its long flags.

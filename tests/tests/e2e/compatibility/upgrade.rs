@@ -53,6 +53,7 @@ async fn assert_upgrade_keeps_state(release: &str, store: Stores) -> Deployment 
     let state = read_json(&store.fixtures(release).join("state.json"));
     let deployment = Deployment::start(release, store).await;
     deployment.load_parking().await;
+    deployment.migrate().await;
     for (id, first_response) in state["answers"].as_object().expect("answers") {
         let response = deployment.send(id).await;
         assert_eq!((response.status, response.duplicate), (200, true), "{id}");
@@ -72,7 +73,7 @@ async fn assert_upgrade_keeps_state(release: &str, store: Stores) -> Deployment 
     let worker = deployment.worker().await;
     let is_empty = || async { deployment.queued().await.is_empty() };
     until("the queue is empty", is_empty).await;
-    // With the backlog on, a key is parked only for the destination that failed, and the ledger has got `parked-2`.
+    // If the release had the backlog on, a key is parked only for the destination that failed, and the ledger has got `parked-2`.
     let has_backlog = release != "af32e6d" && store != Stores::DynamoDb;
     let all_ids = ["parked-1", "parked-2", "parked-3", "queued-1", "queued-2"];
     let (before_replay, after_replay) = if has_backlog {
@@ -133,6 +134,79 @@ async fn a_queue_and_a_postgres_database_are_taken_over_intact_and_each_event_ha
                 "{release}: {ids}"
             );
         }
+    }
+}
+
+/// In the fixture, `waiting-1` is queued and owed to the mailer, and so is `unrouted-1`, which is parked.
+async fn assert_owed_events_survive_the_loss_of_their_route(store: Stores) {
+    const RELEASE: &str = "2cf7a97/backlog-off";
+    const BOTH: &str = r#"to = ["ledger", "mailer"]"#;
+    let deployment = Deployment::start(RELEASE, store).await;
+    deployment.load_parking().await;
+    deployment.run("check --role worker", 78).await;
+    deployment.migrate().await;
+    let state = read_json(&store.fixtures(RELEASE).join("state.json"));
+    assert_superset(&deployment.json("parked show").await, &state["parked"]);
+
+    let unused_route = "to = [\"ledger\"]\n[[routes]]\nsource = 'unused'\nto = ['mailer']";
+    deployment.edit(BOTH, unused_route);
+    let worker = deployment.worker().await;
+    let are_both_parked = async || deployment.json("parked list").await["keys"][1].is_object();
+    until("the event waits for its route", are_both_parked).await;
+    assert_called(&deployment.ledger, &["waiting-2"]).await;
+    assert_eq!(deployment.mailer.calls(), 0);
+    worker.kill().await.expect("it is killed");
+
+    deployment.edit(r#"to = ["ledger"]"#, BOTH);
+    let _worker = deployment.worker().await;
+    let is_done = async || deployment.json("parked list").await["keys"] == json!([]);
+    until("both keys continue", is_done).await;
+    until("the events arrive", async || deployment.mailer.calls() >= 3).await;
+    let mut received = deployment.mailer.accepted_events();
+    received.sort_by_key(|event| event.contains("waiting"));
+    assert_eq!(
+        received,
+        [
+            "/acme/returns unrouted-1",
+            "/acme/returns unrouted-2",
+            "/acme/orders waiting-1"
+        ]
+    );
+}
+
+#[tokio::test]
+async fn events_that_waited_without_a_backlog_stay_owed_in_dynamodb() {
+    assert_owed_events_survive_the_loss_of_their_route(Stores::DynamoDb).await;
+}
+
+#[tokio::test]
+async fn events_that_waited_without_a_backlog_stay_owed_in_postgres() {
+    assert_owed_events_survive_the_loss_of_their_route(Stores::Postgres).await;
+}
+
+/// `make upgrade-check` does this with real workers of 0.4.0.
+#[tokio::test]
+async fn migrate_changes_nothing_while_a_worker_uses_dynamodb_or_postgres() {
+    for store in [Stores::DynamoDb, Stores::Postgres] {
+        let deployment = Deployment::start("2cf7a97/backlog-off", store).await;
+        deployment.load_parking().await;
+        let old_worker = async {
+            loop {
+                deployment.remote.poll_as_old_worker().await;
+                tokio::time::sleep(std::time::Duration::from_millis(100)).await;
+            }
+        };
+        let mut migrate = deployment.command("migrate");
+        let output = tokio::select! {
+            output = migrate.env_remove("FAILPOINT_TIMERS").output() => output.unwrap(),
+            never = old_worker => never,
+        };
+        assert_eq!(output.status.code(), Some(75), "{output:?}");
+        assert!(output.stdout.is_empty(), "{output:?}");
+        let output = deployment.run("parked list", 1).await;
+        assert!(String::from_utf8_lossy(&output.stderr).contains("run `hookgate migrate`"));
+        let output = deployment.run("migrate", 0).await;
+        assert!(String::from_utf8_lossy(&output.stdout).contains("from version 1 to 2"));
     }
 }
 

@@ -63,9 +63,7 @@ async fn a_lost_parking_file_stops_the_start_and_the_commands_until_its_loss_is_
         lose(&site);
         site.run("stores accept-loss queue", 0).await;
         site.expect("parked list", code, LOST_STORE_ERROR).await;
-        for command in ["backup copy", "migrate --revert"] {
-            site.expect(command, 1, LOST_STORE_ERROR).await;
-        }
+        site.expect("backup copy", 1, LOST_STORE_ERROR).await;
         accept_loss(&site, "parking", LOST_STORE_ERROR).await;
     }
     // The provider sends a lost event again.

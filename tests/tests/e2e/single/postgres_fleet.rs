@@ -196,7 +196,7 @@ async fn init_writes_a_fleet_that_works_after_migrate_and_keeps_the_password_out
         config = config.replace(&format!(":{port}\""), &format!(":{}\"", setup::port()));
     }
     site.write("hookgate.toml", config);
-    site.expect("check", 78, "the queue needs 6").await;
+    site.expect("check", 78, "this release needs 8").await;
     site.run("migrate", 0).await;
     let check = site.run("check --live", 0).await;
     assert_contains(
@@ -347,7 +347,7 @@ async fn a_queue_whose_tables_were_created_again_is_reported() {
     gateway.stop().await;
 
     queue.query("DROP SCHEMA hookgate CASCADE").await;
-    site.expect("check --role worker", 78, "the queue needs 6")
+    site.expect("check --role worker", 78, "this release needs 8")
         .await;
     site.run("migrate", 0).await;
     let warning = "the queue's tables are new or belong to another installation";

@@ -201,56 +201,34 @@ async fn no_kill_loses_or_reorders_an_event_with_a_database_and_two_workers() {
 }
 
 #[tokio::test]
-async fn the_backlog_of_a_shared_store_begins_with_migrate_and_is_emptied_for_a_rollback() {
-    let site = WorkerSite::with_parking(Parking::TableWithoutBacklog, "").await;
-    let mut fan_out = FanOut::new(site).await;
-    assert!(
-        fan_out
-            .site
-            .run("check --role worker", 0)
-            .await
-            .contains("the backlog is off")
-    );
-    let worker = fan_out.site.worker("").await;
-    fan_out.site.reject("p0", 422);
-    fan_out.site.consumed.accept(&["p0"]).await;
-    fan_out.site.until_dequeued().await;
-    fan_out.send_round().await;
-    fan_out.site.until_logged("503 Service Unavailable").await;
-    assert!(!fan_out.site.destinations().await.contains("in the backlog"));
+async fn a_worker_waits_until_its_table_is_migrated() {
+    let site = WorkerSite::for_queue(QueueSite::start("").await, Parking::Table).await;
+    create_table(&site.dynamodb, &site.account).await;
+    site.expect(
+        "check --role worker",
+        78,
+        "the parking store needs a migration",
+    )
+    .await;
+    site.consumed.accept(&["a0"]).await;
+    let worker = site.worker("").await;
+    site.until_logged("the parking store needs a migration")
+        .await;
+    let readiness = worker.admin_page("/readyz").await;
+    assert_contains(&readiness, "hookgate migrate");
+    assert_contains(&readiness, "\"ready\":false");
+    assert_eq!(site.destination.calls(), 0);
 
     assert_eq!(
-        fan_out.site.run("migrate", 0).await,
-        "parking: the backlog was turned on\n"
+        site.run("migrate", 0).await,
+        "parking: the store was migrated from version 1 to 2\n"
     );
-    assert!(
-        !fan_out
-            .site
-            .run("check --role worker", 0)
-            .await
-            .contains("the backlog is off")
-    );
-    worker.terminate().await.unwrap();
-    let _worker = fan_out.site.worker("").await;
-    fan_out.site.consumed.accept(&["p1"]).await;
-    fan_out.site.until_dequeued().await;
-    let parked = fan_out.site.json("parked list").await;
+    site.until_drained().await;
+    assert_eq!(site.effects_of("a"), ["a0"]);
+    site.run("check --role worker", 0).await;
     assert_eq!(
-        (&parked["keys"][0]["first"], &parked["keys"][0]["events"]),
-        (&"p0".into(), &2.into())
-    );
-
-    let revert_output = fan_out.site.run("migrate --revert", 1).await;
-    assert_contains(&revert_output, "the backlog was turned off");
-    assert_contains(&revert_output, "the backlog still has");
-    // New events of these keys still go behind their backlogs.
-    fan_out.send_round().await;
-    fan_out.site.until_dequeued().await;
-    fan_out.site.run("parked drop --all", 0).await;
-    fan_out.expect_everything_in_order().await;
-    assert_eq!(
-        fan_out.site.run("migrate --revert", 0).await,
-        "parking: the backlog is empty\n"
+        site.run("migrate", 0).await,
+        "parking: the store is already at version 2\n"
     );
 }
 

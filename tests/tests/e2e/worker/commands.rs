@@ -58,19 +58,7 @@ async fn health_queries_the_running_worker_and_needs_only_its_address() {
 }
 
 #[tokio::test]
-async fn check_compares_the_queues_count_of_receives() {
-    for (consumed, count) in [
-        (QueueSite::start("").await, 5),
-        (QueueSite::on_sqs("").await, 3),
-    ] {
-        let site = WorkerSite::for_queue(consumed, Parking::TableWithoutBacklog).await;
-        create_table(&site.dynamodb, &site.account).await;
-        let reported = site.run("check --role worker", 0).await;
-        let expected =
-            format!("warning: queue: a message becomes a dead letter after {count} receives");
-        assert_contains(&reported, &expected);
-    }
-    // With a backlog, waiting uses no receives.
+async fn check_warns_only_of_dead_letters_that_would_not_be_parked() {
     let site = WorkerSite::new("").await;
     let reported = site.run("check --role worker", 0).await;
     assert!(

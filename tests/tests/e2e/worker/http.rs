@@ -6,7 +6,7 @@ mod transport;
 
 use hookgate_tests::assert::assert_contains;
 use hookgate_tests::http_server::{MockServer, RecordedRequest};
-use hookgate_tests::poll::{DEADLINE, until};
+use hookgate_tests::poll::until;
 
 use super::*;
 
@@ -152,12 +152,7 @@ async fn a_deployment_that_responds_with_404_parks_nothing() {
 
 #[tokio::test]
 async fn the_age_of_a_failing_event_survives_a_crash_in_each_store() {
-    for parking in [
-        Parking::File,
-        Parking::Table,
-        Parking::TableWithoutBacklog,
-        Parking::Database,
-    ] {
+    for parking in [Parking::File, Parking::Table, Parking::Database] {
         let site = WorkerSite::with_parking(parking, "").await;
         site.edit("attempts = 3", "max_age = '2m'");
         site.edit("allow_private", "breaker_failures = 1000\nallow_private");
@@ -166,7 +161,7 @@ async fn the_age_of_a_failing_event_survives_a_crash_in_each_store() {
         let worker = site.worker("").await;
         let failures = || site.log().matches("an attempt failed").count();
         until("two attempts fail", async || failures() >= 2).await;
-        // The age is stored by the first failure after a hundredth of `max_age`, before the next attempt.
+        // The age is stored once the event has moved to the backlog.
         tokio::time::sleep(std::time::Duration::from_millis(1500)).await;
         let failures_before = failures();
         until("the age is stored", async || {
@@ -182,48 +177,4 @@ async fn the_age_of_a_failing_event_survives_a_crash_in_each_store() {
         assert_contains(&listing, "still failing after 1s");
         assert_eq!(failures(), failed_before + 1, "{parking:?}");
     }
-}
-
-#[tokio::test]
-async fn without_a_backlog_a_receive_limit_that_is_too_low_for_max_age_is_reported() {
-    let queue = "[queue.embedded]\nmax_receives = 15\n";
-    let site = WorkerSite::with_parking(Parking::TableWithoutBacklog, queue).await;
-    let check_output = site.run("check --role worker", 0).await;
-    assert_contains(&check_output, "before `retry.max_age` (3days)");
-    // Only on SQS can the dead letters stay in their queue.
-    let site =
-        WorkerSite::for_queue(QueueSite::on_sqs("").await, Parking::TableWithoutBacklog).await;
-    create_table(&site.dynamodb, &site.account).await;
-    site.edit("dead_letters", "# dead_letters");
-    let _worker = site.worker("").await;
-    site.until_logged("the queue's receive limit is too low")
-        .await;
-}
-
-#[tokio::test]
-async fn without_a_backlog_a_paused_event_is_parked_before_the_queue_deletes_it() {
-    let queue = "[queue.embedded]\nretention = '1m'\n";
-    let site = WorkerSite::with_parking(Parking::TableWithoutBacklog, queue).await;
-    site.edit("[[routes]]", "[[routes]]\ntenant = 'acme'");
-    site.reject("z0", 410);
-    site.reject("a0", 410);
-    let _worker = site.worker("").await;
-    site.expect(
-        "check --role worker",
-        0,
-        "the queue deletes messages after 1m",
-    )
-    .await;
-    site.consumed.accept(&["z0"]).await;
-    site.until_logged("its key is parked").await;
-    site.consumed.accept(&["a0"]).await;
-    let is_parked = async || {
-        site.log()
-            .contains("before the end of the queue's retention period")
-    };
-    until_within(2 * DEADLINE, "the event is parked", is_parked).await;
-    site.destination.recover();
-    site.run("destinations resume effects", 0).await;
-    site.run("parked retry --wait --all", 0).await;
-    assert_eq!(site.effects_of("a"), ["a0"]);
 }

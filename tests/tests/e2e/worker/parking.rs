@@ -188,6 +188,7 @@ async fn events_wait_while_the_parking_is_unavailable_and_use_up_no_receives() {
     site.until_logged("the parking store failed").await;
     site.consumed.accept(&["a2"]).await;
     create_table(&site.dynamodb, &site.account).await;
+    site.run("migrate", 0).await;
     until("all have their effect", || site.is_consumed(3)).await;
     assert_eq!(site.effects_of("a"), numbered_ids("a", 3));
 }

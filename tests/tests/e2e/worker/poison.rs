@@ -26,13 +26,7 @@ const PARKING_FAIL_POINTS: [&str; 8] = [
     at::AFTER_ACKNOWLEDGE,
 ];
 
-const RETRY_FAIL_POINTS: [&str; 5] = [
-    at::BEFORE_EFFECT,
-    at::AFTER_EFFECT,
-    at::AFTER_PROGRESS,
-    at::AFTER_RETRY,
-    at::AFTER_FINISH,
-];
+const RETRY_FAIL_POINTS: [&str; 3] = [at::BEFORE_EFFECT, at::AFTER_RETRY, at::AFTER_FINISH];
 
 fn key(n: usize) -> String {
     format!("k{n}-")
@@ -112,12 +106,7 @@ async fn run_seed(parking: Parking, seed: u64) {
     site.json(&retry_commands.next().expect("a key")).await;
     site.until_killed_at(at::BEFORE_FAIL_AGAIN, 0).await;
     site.destination.recover();
-    // A backlog belongs to one destination, so its entries have no progress to record.
-    let points = RETRY_FAIL_POINTS.into_iter().filter(|point| {
-        parking == Parking::TableWithoutBacklog
-            || ![at::AFTER_EFFECT, at::AFTER_PROGRESS].contains(point)
-    });
-    for (point, retry) in points.zip(retry_commands) {
+    for (point, retry) in RETRY_FAIL_POINTS.into_iter().zip(retry_commands) {
         site.json(&retry).await;
         site.until_killed_at(point, random.usize(..20)).await;
     }
@@ -233,9 +222,4 @@ async fn a_destination_that_is_done_is_not_called_again_after_a_kill_or_by_a_rep
             (1, calls_before + 1)
         );
     }
-}
-
-#[tokio::test]
-async fn every_event_is_delivered_in_order_wherever_the_worker_is_killed_without_a_backlog() {
-    run_all_seeds(Parking::TableWithoutBacklog).await;
 }

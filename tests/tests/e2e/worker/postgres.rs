@@ -8,6 +8,10 @@ mod merge;
 mod relay;
 
 use hookgate_backends::postgres::Sql;
+use hookgate_delivery::clock::wall_ms;
+use hookgate_delivery::testing::{rejection, sample, try_hold};
+use hookgate_parking::postgres::PostgresParking;
+use hookgate_postgres::DatabaseSettings;
 use hookgate_tests::assert::assert_contains;
 use hookgate_tests::files;
 use hookgate_tests::gateway::built_path;
@@ -229,10 +233,19 @@ async fn old_rows_are_pruned_unless_their_events_could_be_redelivered() {
     shop.sql
         .query(
             "INSERT INTO hookgate.processed_events
-             SELECT days, 'wallets', now() - make_interval(days => days) FROM unnest('{6, 38, 40}'::int[]) days;
-             INSERT INTO hookgate.parked_keys (key, since) VALUES ('a', 1000 * extract(epoch FROM now() - '10 days'::interval))",
+             SELECT days, 'wallets', now() - make_interval(days => days) FROM unnest('{6, 38, 40}'::int[]) days",
         )
         .await;
+    let settings = DatabaseSettings::from_url(&shop.sql.url).unwrap();
+    let ten_days_ago = wall_ms() - 10 * 24 * 3_600_000;
+    let parking = PostgresParking::new(settings);
+    let park = try_hold(
+        &parking,
+        sample("a", "a0", 0),
+        Some(rejection()),
+        ten_days_ago,
+    );
+    park.await.unwrap();
     let _worker = shop.worker("").await;
     shop.until_logged("kept for longer than `processed_ttl`")
         .await;

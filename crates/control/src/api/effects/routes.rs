@@ -88,7 +88,7 @@ impl Planner<'_> {
         let count = self.counter.parked(None).await;
         if !count.is_zero() {
             let message = format!(
-                "of {}, a retry will drop those that only this route matches",
+                "of {}, a retry will drop those that only this route matches, and those that wait for a route may be dropped at once",
                 count.of("parked event")
             );
             plan.add_ongoing("parked".into(), message);

@@ -14,7 +14,7 @@ use tokio::time::Instant;
 
 use super::record::{
     BacklogEntry, BacklogId, BacklogState, FailureHistory, KeyRecord, LeaseRecord, PlacedEntry,
-    RetryRate,
+    RetryRate, destination_of,
 };
 use super::route_check::RouteCheck;
 use super::store::{BacklogStore, BacklogWrite, KeyChange};
@@ -331,8 +331,21 @@ impl KeyBacklog {
         new: &mut NewEntry,
         progress: Option<(&str, &[String])>,
     ) -> Result<(), ParkingError> {
+        self.add_and_edit(new, progress, |_| {}).await
+    }
+
+    /// Like [`Self::add_with_progress`], and applies `edit` to the record in the write that adds the entry.
+    pub async fn add_and_edit(
+        &mut self,
+        new: &mut NewEntry,
+        progress: Option<(&str, &[String])>,
+        edit: impl Fn(&mut KeyRecord),
+    ) -> Result<(), ParkingError> {
         loop {
-            let change = self.change_for_new_entry(new).await?;
+            let mut change = self.change_for_new_entry(new).await?;
+            if let Some(record) = change.after.as_mut().filter(|_| change.add.is_some()) {
+                edit(record);
+            }
             let progress = progress.map(|(key, done)| (key.to_owned(), done.to_vec()));
             if self.apply(change, progress).await? {
                 return Ok(());
@@ -370,7 +383,7 @@ impl KeyBacklog {
             let is_last = self.record().is_none_or(|before| position > before.last);
             record.check.merge(&new.check, is_last);
             if !is_last {
-                record.set_copied_range(None);
+                record.copied = None;
             }
         }
         Ok(KeyChange {
@@ -419,6 +432,7 @@ impl KeyBacklog {
             AddReason::Failed(failed) => {
                 if is_first {
                     record.failure = Some((position.to_owned(), failed.clone().into()));
+                    record.failed_route = record.is_held().then(|| record.route.clone().into());
                 }
                 if is_first || !record.is_waiting() {
                     set_state(&mut record, BacklogState::Parked, RetryRate::default(), now);
@@ -506,6 +520,10 @@ impl KeyBacklog {
                 Release::Parked(failed) | Release::Suspended(failed) if is_first => {
                     record.failure = Some((position.to_owned(), failed.clone().into()));
                     record.interrupted = 0;
+                    if record.is_held() {
+                        let first = self.entry_at_or_after(position).await?;
+                        record.failed_route = first.map(|it| it.entry.route.summary().into());
+                    }
                     set_state(&mut record, BacklogState::Parked, RetryRate::default(), now);
                     if matches!(result, Release::Suspended(_)) {
                         record.check.checked_at = now;
@@ -532,7 +550,7 @@ fn interruption_failure(record: &KeyRecord, now: u64) -> FailureRecord {
         error: format!(
             "{MAX_INTERRUPTIONS} attempts in a row were interrupted: the worker crashed or was killed each time"
         ),
-        destination: record.id.destination.clone(),
+        destination: (destination_of(&record.id.destination).unwrap_or_default()).to_owned(),
         attempts: record.interrupted,
         first_at: record.oldest,
         last_at: now,

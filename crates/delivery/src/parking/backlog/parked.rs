@@ -1,11 +1,11 @@
-//! Presents a key that is parked for single destinations, for all of them, or both, as one parked key. An event that is
-//! parked for several destinations appears, and counts, once for each.
+//! Presents a key that is parked in several backlogs as one parked key. An event that is parked for several destinations
+//! appears, and counts, once for each.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::Backlog;
-use super::record::{BacklogId, BacklogState, KeyRecord, PlacedEntry, RetryRate};
+use super::record::{BacklogId, BacklogState, KeyRecord, PlacedEntry, RetryRate, destination_of};
 use super::store::{BacklogStore, after_position};
 use crate::clock::wall_ms;
 use crate::event::Event;
@@ -17,9 +17,7 @@ use crate::parking::{KEYS_PAGE_SIZE, Key, KeyState, ParkedEvent, ParkingError};
 pub enum ParkedScope<'a> {
     /// All parked events.
     Everything,
-    /// The events that are parked for all destinations.
-    ForAll,
-    /// The events that are parked for this destination alone.
+    /// The events that are parked in the backlog of this name.
     Destination(&'a str),
     /// The keys that start with `prefix`. With `destinations`, only the events that are parked for one of them alone.
     /// The empty name adds the keys that are parked for all destinations and concern only these.
@@ -32,43 +30,34 @@ pub enum ParkedScope<'a> {
 }
 
 impl ParkedScope<'_> {
-    fn may_include_for_all(self) -> bool {
-        match self {
-            Self::Everything | Self::ForAll => true,
-            Self::Destination(_) => false,
-            Self::Range { destinations, .. } => {
-                destinations.is_none_or(|names| names.iter().any(String::is_empty))
-            }
-        }
-    }
-
     /// Returns whether a key that does not sort before the scope's first key is in the scope.
     fn includes_key(self, key: &str) -> bool {
         match self {
             Self::Range { prefix, .. } => key.starts_with(prefix),
-            Self::Everything | Self::ForAll | Self::Destination(_) => true,
+            Self::Everything | Self::Destination(_) => true,
         }
     }
 
     fn includes(self, record: &KeyRecord) -> bool {
-        match self {
-            Self::Everything => !record.is_waiting(),
-            Self::ForAll => false,
-            Self::Destination(name) => !record.is_waiting() && record.id.destination == name,
-            Self::Range { destinations, .. } => {
-                !record.is_waiting()
-                    && destinations.is_none_or(|names| names.contains(&record.id.destination))
-            }
-        }
+        let is_selected = match self {
+            Self::Everything => true,
+            Self::Destination(name) => record.id.destination == name,
+            Self::Range { destinations, .. } => destinations.is_none_or(|names| {
+                if record.is_held() {
+                    names.iter().any(String::is_empty) && record.concerns_only(names)
+                } else {
+                    names.contains(&record.id.destination)
+                }
+            }),
+        };
+        is_selected && !record.is_waiting()
     }
 }
 
 /// The records that make up a parked key.
 #[derive(Debug, Default)]
 pub struct ParkedParts {
-    /// The part that is parked for all destinations.
-    pub for_all: Option<Key>,
-    /// The parts that are parked for single destinations.
+    /// One record for each backlog.
     pub records: Vec<KeyRecord>,
 }
 
@@ -85,7 +74,7 @@ impl ParkedParts {
             shares_rate: record.rate.is_shared,
             events: record.events,
         });
-        parts.chain(self.for_all.clone()).reduce(|one, other| Key {
+        parts.reduce(|one, other| Key {
             since: one.since.min(other.since),
             events: one.events + other.events,
             ..if one.state == KeyState::Retry {
@@ -98,8 +87,6 @@ impl ParkedParts {
 }
 
 /// The parked keys of a store, within a scope. The methods have the contracts of those of `Parking`.
-///
-/// A retry moves events from the part for all destinations to the parts for single ones, so the former is read first.
 #[derive(Clone, Copy)]
 pub struct ParkedKeys<'a> {
     pub(crate) store: &'a dyn BacklogStore,
@@ -115,52 +102,15 @@ impl<'a> ParkedKeys<'a> {
         }
     }
 
-    async fn records(self, group: &str) -> Result<Vec<KeyRecord>, ParkingError> {
-        match self.scope {
-            ParkedScope::ForAll => Ok(Vec::new()),
-            _ => self.store.records(group).await,
-        }
-    }
-
-    async fn includes_for_all(self, group: &str) -> Result<bool, ParkingError> {
-        match self.scope {
-            ParkedScope::Range {
-                destinations: Some(destinations),
-                ..
-            } if self.scope.may_include_for_all() && self.scope.includes_key(group) => {
-                let first_event = self
-                    .store
-                    .events_for_all(group, None, 1)
-                    .await?
-                    .into_iter()
-                    .next();
-                Ok(first_event.is_some_and(|first_event| first_event.concerns_only(destinations)))
-            }
-            ParkedScope::Range {
-                destinations: Some(_),
-                ..
-            } => Ok(false),
-            scope => Ok(scope.may_include_for_all()),
-        }
-    }
-
     /// Returns the combined state of a key's parked parts.
     pub async fn key(self, group: &str) -> Result<Option<Key>, ParkingError> {
         Ok(self.parts(group).await?.combined())
     }
 
     pub(crate) async fn parts(self, group: &str) -> Result<ParkedParts, ParkingError> {
-        let key_for_all = if self.includes_for_all(group).await? {
-            self.store.key_for_all(group).await?
-        } else {
-            None
-        };
-        let mut records = self.records(group).await?;
+        let mut records = self.store.records(group).await?;
         records.retain(|record| self.scope.includes(record));
-        Ok(ParkedParts {
-            for_all: key_for_all,
-            records,
-        })
+        Ok(ParkedParts { records })
     }
 
     /// In a range, the result includes the keys that have no part in the scope, which limits the work of one call.
@@ -169,16 +119,11 @@ impl<'a> ParkedKeys<'a> {
         after: Option<&str>,
         limit: usize,
     ) -> Result<Vec<(String, ParkedParts)>, ParkingError> {
-        let keys_for_all = if self.scope.may_include_for_all() {
-            self.store.keys_for_all(after, limit).await?
-        } else {
-            Vec::new()
-        };
         let mut keys = BTreeMap::<String, ParkedParts>::new();
         let mut cursor = BacklogId::new(after.unwrap_or_default(), &char::MAX.to_string());
         // Read beyond `limit` keys, so that the last of them has all of its records.
         let page_size = limit.saturating_add(1).min(KEYS_PAGE_SIZE + 1);
-        while self.scope != ParkedScope::ForAll && keys.len() <= limit {
+        while keys.len() <= limit {
             let page = self.store.parked(&cursor, page_size).await?;
             let next_cursor = page.get(page_size - 1).map(|last| last.id.clone());
             for record in page {
@@ -197,10 +142,6 @@ impl<'a> ParkedKeys<'a> {
                 break;
             };
             cursor = next_cursor;
-        }
-        for (group, key) in keys_for_all {
-            let key = self.includes_for_all(&group).await?.then_some(key);
-            keys.entry(group).or_default().for_all = key;
         }
         let keys = keys.into_iter().take(limit);
         Ok(keys
@@ -235,23 +176,15 @@ impl<'a> ParkedKeys<'a> {
             .collect())
     }
 
-    /// Like [`Self::events`]. Each event comes with its destination, unless it is parked for all of them.
+    /// Like [`Self::events`]. Each event comes with the name of its backlog.
     pub(crate) async fn events_with_destination(
         self,
         group: &str,
         after: Option<&str>,
         limit: usize,
-    ) -> Result<Vec<(Option<String>, ParkedEvent)>, ParkingError> {
-        let events_for_all = if self.includes_for_all(group).await? {
-            self.store.events_for_all(group, after, limit).await?
-        } else {
-            Vec::new()
-        };
-        let mut events: Vec<_> = events_for_all
-            .into_iter()
-            .map(|parked| (None, parked))
-            .collect();
-        let records = self.records(group).await?;
+    ) -> Result<Vec<(String, ParkedEvent)>, ParkingError> {
+        let mut events = Vec::new();
+        let records = self.store.records(group).await?;
         let start_position = after.map(after_position).unwrap_or_default();
         let selected_records = records.iter().filter(|record| {
             self.scope.includes(record)
@@ -264,7 +197,7 @@ impl<'a> ParkedKeys<'a> {
                 .await?;
             events.extend(entries.into_iter().map(|entry| {
                 (
-                    Some(record.id.destination.clone()),
+                    record.id.destination.clone(),
                     parked_event(entry, record, &records),
                 )
             }));
@@ -316,7 +249,7 @@ fn parked_event(
     }
 }
 
-/// The events that a change has removed from backlogs, without their bodies. Each comes with its destination.
+/// The events that a change has removed from backlogs, without their bodies. Each comes with the name of its backlog.
 pub type RemovedEntries = Vec<(String, Event)>;
 
 /// Implements `Parking::change` within a scope.
@@ -325,43 +258,28 @@ pub async fn change(
     scope: ParkedScope<'_>,
     change: &Change,
 ) -> Result<RemovedEntries, ParkingError> {
-    let scoped_keys = ParkedKeys {
-        store: &*store,
-        scope,
-    };
-    let mut steps = Vec::new();
-    for step in &change.steps {
-        if scoped_keys.includes_for_all(&step.group).await? {
-            steps.push(step.clone());
-        }
-    }
-    let mut change_for_all = Change {
-        audit: change.audit.clone(),
-        steps,
-    };
+    let mut audit = change.audit.clone();
     let only_destination = match scope {
         ParkedScope::Destination(name) => Some(name),
         ParkedScope::Range { destinations, .. } => destinations.map(|names| match names {
             [name] => name.as_str(),
             _ => "the tenant's destinations",
         }),
-        ParkedScope::Everything | ParkedScope::ForAll => None,
+        ParkedScope::Everything => None,
     };
-    if let Some(name) = only_destination {
+    if let Some(name) = only_destination.and_then(destination_of) {
         let reason = format!("(only at {name}) {}", change.audit.reason);
-        reason
-            .trim_end()
-            .clone_into(&mut change_for_all.audit.reason);
+        reason.trim_end().clone_into(&mut audit.reason);
     }
-    // This call also writes the audit record, which must be durable before anything else changes.
-    store.change_for_all(&change_for_all).await?;
+    // The audit record must be durable before anything else changes.
+    store.write_audit(&audit).await?;
     let backlog = Backlog::new(store);
     let rate = RetryRate {
         per_second: change.audit.rate,
         is_shared: change.shares_rate(),
     };
     let mut steps_by_key = BTreeMap::<&str, Vec<_>>::new();
-    for step in change.steps.iter().filter(|_| scope != ParkedScope::ForAll) {
+    for step in &change.steps {
         steps_by_key.entry(&step.group).or_default().push(step);
     }
     let backlog = &backlog;

@@ -1,13 +1,13 @@
 //! The stored records of a backlog. Times are in milliseconds since the Unix epoch.
 
-use hookgate_interfaces::history::held_backlog;
 use hookgate_message::Received;
 use serde::{Deserialize, Serialize};
 
+use super::copied_range::CopiedRange;
 use super::route_check::RouteCheck;
 use crate::clock::{milliseconds, wall_ms};
 use crate::event::Event;
-use crate::parking::backlog::usage::KeyUsage;
+use crate::parking::usage::KeyUsage;
 use crate::parking::{FailureRecord, ParkingError, checksum, damaged, lease_duration};
 
 /// The maximum length of [`KeyRecord::earlier_routes`], which bounds the size of a record.
@@ -22,20 +22,23 @@ pub(crate) const WITHOUT_ROUTE_PREFIX: &str = "no route sends this source's even
 /// The start of the error of a key that waits for entries which are parked at another destination.
 pub const BEHIND_PARKED_PREFIX: &str = "this event has to wait for the key's parked events at";
 
-/// The error of a key that release 0.3.0 has suspended; see [`BacklogEntry::mark_behind_handover`].
-pub const BEHIND_HANDOVER_ERROR: &str = "this event arrived while earlier ones were moving here: \
-    a worker of a later release continues the key, and so does `parked retry`";
+/// The start of a failure that release 0.4.0 stored with entries that had not failed. Entries never change, so it is removed
+/// whenever one is read.
+pub const BEHIND_HANDOVER_PREFIX: &str = "this event arrived while earlier ones were moving here:";
 
-/// Returns whether an error is that of a suspended key. The text marks it, because earlier releases would erase a field.
+/// Returns whether an error is that of a suspended key.
 pub(crate) fn is_suspension(error: &str) -> bool {
-    error.starts_with(WITHOUT_ROUTE_PREFIX)
-        || error.starts_with(BEHIND_PARKED_PREFIX)
-        || error == BEHIND_HANDOVER_ERROR
+    error.starts_with(WITHOUT_ROUTE_PREFIX) || error.starts_with(BEHIND_PARKED_PREFIX)
 }
 
-/// Returns whether `destination` names the backlog in which a tenant's events wait without being routed.
-pub fn is_held_backlog(destination: &str, tenant: &str) -> bool {
-    destination.ends_with(')') && destination == held_backlog(tenant)
+/// Returns whether `name` is that of a [held backlog](super::held).
+pub fn is_held_backlog(name: &str) -> bool {
+    name.ends_with("/(held)")
+}
+
+/// Returns the destination of a backlog, or `None` if it stands for all destinations.
+pub fn destination_of(backlog: &str) -> Option<&str> {
+    (!is_held_backlog(backlog)).then_some(backlog)
 }
 
 /// Identifies the backlog of one ordering key at one destination.
@@ -188,7 +191,7 @@ impl EntryRoute {
 }
 
 /// States that a change of the routes has kept events from a destination, although their [`EntryRoute::others`] name it.
-/// Only releases up to 0.3.0 add departures, apart from the one in [`super::mixed_fleet`].
+/// Only releases up to 0.3.0 added departures.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Departure {
     /// The destination's name.
@@ -208,7 +211,7 @@ pub struct KeyRecord {
     pub state: BacklogState,
     /// The number of entries.
     pub events: u64,
-    /// The entries that count against the tenant's limits. Earlier releases reset this when they write the record.
+    /// The entries that count against the tenant's limits.
     #[serde(default, skip_serializing_if = "KeyUsage::is_empty")]
     pub usage: KeyUsage,
     /// The position of the first entry.
@@ -231,6 +234,9 @@ pub struct KeyRecord {
     pub interrupted: u32,
     /// The position and the failures of the entry that failed last.
     pub failure: Option<(String, FailureHistory)>,
+    /// In a held record, the route of the entry that has `failure`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub failed_route: Option<Box<EntryRoute>>,
     /// The route of the entry that was added last.
     pub route: EntryRoute,
     /// The distinct routes of earlier entries, which may have been removed since.
@@ -238,13 +244,16 @@ pub struct KeyRecord {
     /// The handovers of entries to other destinations.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub departures: Vec<Departure>,
+    /// The entries that the latest handover has copied, and that also stay.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub copied: Option<CopiedRange>,
     /// The routes with which the entries agree.
     #[serde(default)]
     pub check: RouteCheck,
     /// When an operator asked for a retry with the current routes. Other causes of a retry, such as `skip`, do not set it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub retried_at: Option<u64>,
-    /// The time of the latest write, or 0 if an earlier release has made it.
+    /// The time of the latest write, or 0 if it is unknown.
     #[serde(default)]
     pub written_at: u64,
     /// Set instead of entries in the record of an incident; see `notify::store`.
@@ -260,21 +269,25 @@ impl KeyRecord {
 
     /// Returns whether the key is parked because of a change of the routes, and continues by itself.
     pub fn is_suspended(&self) -> bool {
-        self.state == BacklogState::Parked
-            && (self.failure.as_ref()).is_some_and(|(_, history)| {
-                history.latest.attempts == 0 && is_suspension(&history.latest.error)
-            })
+        self.failure_at_destination()
+            .is_some_and(|failed| failed.attempts == 0 && is_suspension(&failed.error))
     }
 
     /// Returns whether the key is parked because an outage outlasted its retries. It continues when the outage ends.
     pub fn is_expired(&self) -> bool {
-        self.state == BacklogState::Parked
-            && (self.failure.as_ref()).is_some_and(|(_, history)| history.latest.is_expiry())
+        self.failure_at_destination()
+            .is_some_and(FailureRecord::is_expiry)
     }
 
-    /// Returns whether the entries have yet to be routed, because their tenant was paused or unknown.
+    /// Returns the failure of a key that is parked at a single destination.
+    fn failure_at_destination(&self) -> Option<&FailureRecord> {
+        let (_, history) = self.failure.as_ref()?;
+        (self.state == BacklogState::Parked && !self.is_held()).then_some(&history.latest)
+    }
+
+    /// Returns whether the entries have yet to be routed.
     pub fn is_held(&self) -> bool {
-        is_held_backlog(&self.id.destination, &self.route.tenant)
+        is_held_backlog(&self.id.destination)
     }
 
     /// Returns false if [`Self::routes`] may lack the route of an entry.
@@ -286,6 +299,12 @@ impl KeyRecord {
     pub fn failure_at(&self, position: &str) -> Option<&FailureHistory> {
         let (at, history) = self.failure.as_ref()?;
         (at == position).then_some(history)
+    }
+
+    /// Returns the latest failure of one of the record's entries.
+    pub fn latest_failure<'a>(&'a self, entry: &'a PlacedEntry) -> Option<&'a FailureRecord> {
+        let history = self.failure_at(&entry.position);
+        (history.map(|history| &history.latest)).or(entry.entry.failed.as_ref())
     }
 
     /// Returns the routes of the entries, and possibly those of removed ones.
@@ -357,9 +376,21 @@ pub struct BacklogEntry {
     pub moved_from: Option<String>,
     /// Why the event is parked without an attempt, if it is.
     pub failed: Option<FailureRecord>,
+    /// Whether the event parked its key in the held backlog, or was added behind one that had.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_parked_for_all: bool,
 }
 
 impl BacklogEntry {
+    /// Returns the name under which the history has the entry's state. The empty name stands for all destinations.
+    pub fn name_in_history<'a>(&self, id: &'a BacklogId) -> &'a str {
+        if self.is_parked_for_all {
+            ""
+        } else {
+            &id.destination
+        }
+    }
+
     /// Serializes the entry as JSON without the event's body, followed by a newline and the body.
     pub fn encode(&mut self) -> Result<Vec<u8>, ParkingError> {
         let body = std::mem::take(&mut self.event.body);
@@ -375,7 +406,7 @@ impl BacklogEntry {
         body.clone_into(&mut entry.event.body);
         entry
             .failed
-            .take_if(|failed| failed.error == BEHIND_HANDOVER_ERROR);
+            .take_if(|failed| failed.error.starts_with(BEHIND_HANDOVER_PREFIX));
         Ok(entry)
     }
 
@@ -390,6 +421,7 @@ impl BacklogEntry {
                 .as_ref()
                 .map(|entry| entry.route.clone())
                 .unwrap_or_default(),
+            is_parked_for_all: (salvaged_entry.as_ref()).is_some_and(|it| it.is_parked_for_all),
             event: damaged::placeholder(salvaged_entry.map(|entry| entry.event), key, position),
             moved_from: None,
             failed: Some(damaged::failure()),

@@ -1,7 +1,7 @@
 //! The part of a key record that says with which routes its entries agree.
 //!
-//! It saves reading the entries: only after a change of the routes are they *reviewed* for handovers. Losing it, as when an
-//! earlier release writes the record, costs another review.
+//! It saves reading the entries: only after a change of the routes are they *reviewed* for handovers. A record without it
+//! costs another review.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -178,7 +178,7 @@ impl RouteCheck {
         }
     }
 
-    /// Returns whether an event has been added where a review may have passed already. An erased check knows of none.
+    /// Returns whether an event has been added where a review may have passed already.
     pub(super) fn has_insertion_since(&self, ticket: ReviewTicket) -> bool {
         self.insertion != ticket.insertion && self.insertion != 0
     }

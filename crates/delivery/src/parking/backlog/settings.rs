@@ -1,4 +1,4 @@
-//! The settings that all workers share through the store: whether the backlog is on, and which destinations are paused.
+//! The settings that all workers share through the store, such as which destinations are paused.
 
 use std::collections::BTreeMap;
 
@@ -7,12 +7,11 @@ use serde::{Deserialize, Serialize};
 use super::store::{BacklogStore, StoreOverview};
 use crate::parking::ParkingError;
 
-/// The backlog setting that applies until `migrate` turns the backlog on or off. It is `true` in every new parking store,
-/// because no older worker can be using that.
-pub const ENABLED_BY_DEFAULT: &str = "enabled-by-default";
+/// The setting with the version of the store's format.
+pub const FORMAT_SETTING: &str = "format";
 
-/// The setting that `migrate` writes: `true` or `false`.
-pub const ENABLED_SETTING: &str = "enabled";
+/// The only format from which a worker delivers.
+pub const FORMAT: u32 = 2;
 
 /// The setting with the store's random id.
 pub const STORE_ID: &str = "identity:id";
@@ -42,10 +41,6 @@ impl PauseRecord {
 /// The settings that all workers of a store share.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct BacklogSettings {
-    /// False if the store needs a migration before it can hold settings.
-    pub is_supported: bool,
-    /// Whether events may be added to backlogs.
-    pub is_enabled: bool,
     pauses: BTreeMap<String, PauseRecord>,
 }
 
@@ -57,23 +52,13 @@ impl BacklogSettings {
 
     /// Parses the settings in a store's overview.
     pub fn of(overview: &StoreOverview) -> Result<Self, ParkingError> {
-        let Some(stored) = &overview.settings else {
-            return Ok(Self::default());
-        };
         let mut pauses = BTreeMap::new();
-        for (name, value) in stored {
+        for (name, value) in &overview.settings {
             if let Some(destination) = name.strip_prefix(PAUSE_PREFIX) {
                 pauses.insert(destination.to_owned(), serde_json::from_str(value)?);
             }
         }
-        let enabled = stored
-            .get(ENABLED_SETTING)
-            .or(stored.get(ENABLED_BY_DEFAULT));
-        Ok(Self {
-            is_supported: true,
-            is_enabled: enabled.is_some_and(|value| value == "true"),
-            pauses,
-        })
+        Ok(Self { pauses })
     }
 
     /// Returns a destination's pause record, which is empty if it was never paused.

@@ -1,25 +1,18 @@
 //! The interface between the backlog and a parking store.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
 
 use super::record::{BacklogEntry, BacklogId, KeyRecord, PlacedEntry};
-use crate::parking::backlog::usage::UsageByTenant;
-use crate::parking::store::ParkedStore;
+use crate::parking::store::ProgressStore;
+use crate::parking::usage::UsageByTenant;
 use crate::parking::{KEYS_PAGE_SIZE, ParkingError};
-
-/// The backlog of a built-in parking store. It has no public methods.
-#[derive(Clone)]
-pub struct BacklogHandle(#[doc(hidden)] pub Arc<dyn BacklogStore>);
 
 /// Everything that must be known before an event from the queue is delivered.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct KeyLookup {
-    /// False if the key is certainly not parked for all destinations.
-    pub may_be_parked: bool,
     /// The key's records, in the order of their destinations.
     pub records: Vec<KeyRecord>,
     /// The event's progress record, read no earlier than `records`.
@@ -29,8 +22,8 @@ pub struct KeyLookup {
 /// The settings and totals of a store.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct StoreOverview {
-    /// The stored values by name, or `None` if the store needs a migration before it can hold any.
-    pub settings: Option<BTreeMap<String, String>>,
+    /// The stored values by name.
+    pub settings: BTreeMap<String, String>,
     /// The number of entries of waiting keys, by destination and tenant.
     pub totals: BTreeMap<(String, String), u64>,
 }
@@ -98,7 +91,7 @@ pub enum BatchResult {
 ///
 /// The store does not interpret leases, states or entries. It only indexes and counts the records.
 #[async_trait]
-pub trait BacklogStore: ParkedStore {
+pub trait BacklogStore: ProgressStore {
     /// Returns whether several workers can use the store at the same time.
     fn is_shared(&self) -> bool;
 
@@ -189,7 +182,7 @@ pub trait BacklogStore: ParkedStore {
     /// Returns the [rate reports](crate::parking::rate_reports) of a group of processes, by process.
     async fn rate_reports(&self, group: &str) -> Result<Vec<(String, String)>, ParkingError> {
         let prefix = report_setting(group, "");
-        let settings = self.overview().await?.settings.into_iter().flatten();
+        let settings = self.overview().await?.settings.into_iter();
         Ok(settings
             .filter_map(|(name, report)| Some((name.strip_prefix(&prefix)?.to_owned(), report)))
             .collect())

@@ -56,8 +56,7 @@ impl KeyFilter {
                 || self.has_source(&format!("{}/{}", route.tenant, route.source))
         };
         let mut records = parts.records.iter();
-        parts.for_all.is_some()
-            || records.any(|record| !record.lists_all_routes() || record.routes().any(may_match))
+        records.any(|record| !record.lists_all_routes() || record.routes().any(may_match))
     }
 
     pub(super) fn has_kind(&self, event: &Event) -> bool {

@@ -11,6 +11,7 @@ use super::rerouting::TenantRules;
 use crate::event::Event;
 use crate::history::WorkerHistory;
 use crate::parking::backlog::parked::RemovedEntries;
+use crate::parking::backlog::record::destination_of;
 use crate::parking::items::forget_items;
 use crate::parking::kept::KeptBodies;
 use crate::parking::{ParkedEvent, Parking};
@@ -37,7 +38,7 @@ fn copy_id((destination, event): &(String, Event)) -> (&str, &str, &str) {
     (destination, event.group(), &event.sequence)
 }
 
-/// The events of a change that has yet to be applied, each with its destination.
+/// The events of a change that has yet to be applied, each with the name of its backlog.
 pub(super) struct Removals<'a> {
     related: &'a RelatedStores,
     reason: String,
@@ -56,7 +57,7 @@ impl<'a> Removals<'a> {
         }
     }
 
-    pub fn add(&mut self, located: impl IntoIterator<Item = (Option<String>, ParkedEvent)>) {
+    pub fn add(&mut self, located: impl IntoIterator<Item = (String, ParkedEvent)>) {
         for (
             destination,
             ParkedEvent {
@@ -65,13 +66,11 @@ impl<'a> Removals<'a> {
         ) in located
         {
             if let Some(failed) = failed {
-                self.failed.push((
-                    destination.clone().unwrap_or(failed.destination),
-                    event.idempotency_key().to_owned(),
-                ));
+                let name = destination_of(&destination).map_or(failed.destination, str::to_owned);
+                self.failed.push((name, event.idempotency_key().to_owned()));
             }
             event.body = String::new();
-            self.events.push((destination.unwrap_or_default(), event));
+            self.events.push((destination, event));
         }
     }
 
@@ -86,13 +85,13 @@ impl<'a> Removals<'a> {
         }
         self.events.append(&mut removed);
         for (destination, event) in self.events.drain(..) {
-            self.related
-                .history
-                .step(&event, StepKind::Dropped, &destination, &self.reason);
+            let name = destination_of(&destination).unwrap_or_default();
+            let history = &self.related.history;
+            history.step(&event, StepKind::Dropped, name, &self.reason);
             if let Some(kept_bodies) = &self.related.kept {
-                let location =
-                    (!destination.is_empty()).then_some((&*destination, &*event.sequence));
-                kept_bodies.delete(&event, location).await;
+                kept_bodies
+                    .delete(&event, (&destination, &event.sequence))
+                    .await;
             }
         }
         self.related.history.flush().await;

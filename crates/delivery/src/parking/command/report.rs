@@ -142,6 +142,7 @@ impl Row {
             parked_at: (parts
                 .records
                 .iter()
+                .filter(|record| !record.is_held())
                 .map(|record| record.id.destination.clone()))
             .collect(),
             rerouting: None,

@@ -12,10 +12,9 @@ use super::report::{Rerouting, Row};
 use crate::clock::wall_ms;
 use crate::event::Event;
 use crate::parking::backlog::cursor::EntryCursor;
-use crate::parking::backlog::record::{BacklogState, KeyRecord, PlacedEntry};
-use crate::parking::backlog::store::BacklogHandle;
+use crate::parking::backlog::record::{BacklogState, KeyRecord, PlacedEntry, destination_of};
 use crate::parking::view::ParkedView;
-use crate::parking::{EVENTS_PAGE_SIZE, ParkedEvent, Parking, ParkingError};
+use crate::parking::{Parking, ParkingError};
 
 /// The maximum number of events that are examined for one key and destination.
 const MAX_EXAMINED_EVENTS: u64 = 1000;
@@ -45,15 +44,12 @@ pub trait RetryRules: Send + Sync {
     /// Returns `false` if the record alone shows that all of its entries keep their destination.
     fn may_reroute(&self, record: &KeyRecord) -> bool;
 
-    /// Decides on an event that is parked for one destination. `record` has the state that the command would give it.
+    /// Decides on a parked event. `record` has the state that the command would give it.
     fn decide_entry<'a>(
         &'a self,
         record: &'a KeyRecord,
         entry: &'a PlacedEntry,
     ) -> BoxFuture<'a, Decision>;
-
-    /// Decides on an event that is parked for all destinations.
-    fn decide_event<'a>(&'a self, parked: &'a ParkedEvent) -> BoxFuture<'a, Decision>;
 }
 
 /// Returns the rules for the named tenant, unless its routes cannot be read. It may block.
@@ -68,37 +64,13 @@ async fn examine_key(
 ) -> Result<Rerouting, ParkingError> {
     let parts = view.parts(key).await?;
     let mut rerouting = Rerouting::default();
-    let count_for_all = parts.for_all.map_or(0, |key| key.events);
-    let mut examined = 0;
-    let mut after = None;
-    while examined < count_for_all.min(MAX_EXAMINED_EVENTS) {
-        let for_all = ParkedView::for_all(view.parking);
-        let page = for_all
-            .events(key, after.as_deref(), EVENTS_PAGE_SIZE)
-            .await?;
-        let Some(last) = page.last() else { break };
-        after = Some(last.event.sequence.clone());
-        examined += page.len() as u64;
-        for parked in page.iter().filter(|it| skipped != Some(&it.event.sequence)) {
-            let failed = parked.failed.as_ref().filter(|failed| failed.was_routed());
-            let from = failed.map(|failed| &*failed.destination);
-            rules
-                .decide_event(parked)
-                .await
-                .add_to(&mut rerouting, &parked.event, from);
-        }
-    }
-    rerouting.unexamined += count_for_all.saturating_sub(MAX_EXAMINED_EVENTS);
-    let Some(BacklogHandle(store)) = view.parking.backlog() else {
-        return Ok(rerouting);
-    };
+    let store = view.parking.backlog();
     for record in parts.records.into_iter().filter(|it| rules.may_reroute(it)) {
         let record = &KeyRecord {
             state: BacklogState::Retry,
             retried_at: skipped.is_none().then(wall_ms),
             ..record
         };
-        let from = (!record.is_held()).then_some(&*record.id.destination);
         let mut entries = EntryCursor::new(record);
         for _ in 0..MAX_EXAMINED_EVENTS {
             let Some(entry) = entries.next(&*store).await? else {
@@ -106,6 +78,9 @@ async fn examine_key(
             };
             if skipped != Some(&entry.position) {
                 let decision = rules.decide_entry(record, &entry).await;
+                let failed = record.latest_failure(&entry).filter(|it| it.was_routed());
+                let from = destination_of(&record.id.destination)
+                    .or(failed.map(|failed| &*failed.destination));
                 decision.add_to(&mut rerouting, &entry.entry.event, from);
             }
         }

@@ -8,7 +8,7 @@ use crate::parking::backlog::Backlog;
 use crate::parking::backlog::key::{KeyBacklog, RemovalReason};
 use crate::parking::backlog::parked::ParkedScope;
 use crate::parking::backlog::record::KeyRecord;
-use crate::parking::backlog::store::{BacklogHandle, after_position, waiting_keys};
+use crate::parking::backlog::store::{after_position, waiting_keys};
 use crate::parking::items::forget_items;
 use crate::parking::view::ParkedView;
 use crate::parking::{EVENTS_PAGE_SIZE, KeyState, Parking, ParkingError};
@@ -46,8 +46,7 @@ impl<P: Parking, F: Fn(&Event) -> bool> Selection<'_, P, F> {
                 key.remove(placed, RemovalReason::TenantDeleted, None)
                     .await?;
                 if let Some(kept) = &self.related.kept {
-                    kept.delete(event, Some((&destination, &placed.position)))
-                        .await;
+                    kept.delete(event, (&destination, &placed.position)).await;
                 }
                 forget_items(self.parking, &destination, event.idempotency_key()).await;
             }
@@ -114,13 +113,11 @@ impl Command {
             is_selected,
         };
         // The waiting keys are first, because one may be parked meanwhile.
-        if let Some(BacklogHandle(store)) = parking.backlog() {
-            let backlog = Backlog::new(store);
-            for id in waiting_keys(&*backlog.store, tenant).await? {
-                let key = backlog.open(&id.key, &id.destination).await?;
-                if key.record().is_some_and(|it| it.route.tenant == tenant) {
-                    selection.drop_waiting(key).await?;
-                }
+        let backlog = Backlog::new(parking.backlog());
+        for id in waiting_keys(&*backlog.store, tenant).await? {
+            let key = backlog.open(&id.key, &id.destination).await?;
+            if key.record().is_some_and(|it| it.route.tenant == tenant) {
+                selection.drop_waiting(key).await?;
             }
         }
         let list = Self {

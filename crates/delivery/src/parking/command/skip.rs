@@ -9,6 +9,7 @@ use super::{Change, Command, Report, Row, SkippedPart};
 use crate::event::Event;
 use crate::item::ItemPosition;
 use crate::parking::backlog::parked::ParkedScope;
+use crate::parking::backlog::record::destination_of;
 use crate::parking::items::finished_digest;
 use crate::parking::view::ParkedView;
 use crate::parking::{KeyState, ParkedEvent, Parking, ParkingError};
@@ -73,8 +74,8 @@ impl FailedItem {
 pub(super) struct ItemSkip {
     key: String,
     items: Vec<FailedItem>,
-    /// The copies of the event that have failed as a whole, each with its destination.
-    whole: Vec<(Option<String>, ParkedEvent)>,
+    /// The copies of the event that have failed as a whole, each with the name of its backlog.
+    whole: Vec<(String, ParkedEvent)>,
 }
 
 impl ItemSkip {
@@ -105,7 +106,7 @@ impl ItemSkip {
             };
             is_split = true;
             // The retry of an event that was parked for all destinations copies its failure to each of them.
-            if location.is_some_and(|name| name != failed.destination) {
+            if destination_of(&location).is_some_and(|name| name != failed.destination) {
                 continue;
             }
             let item =
@@ -136,7 +137,7 @@ impl ItemSkip {
         let whole_events = self.whole.iter().map(|(location, parked)| SkippedPart {
             key: self.key.clone(),
             id: parked.event.id().to_owned(),
-            destination: location.clone(),
+            destination: destination_of(location).map(str::to_owned),
             item: None,
         });
         items.chain(whole_events).collect()
@@ -204,9 +205,7 @@ pub(super) async fn apply(
                 .step(&item.event, StepKind::Waiting, &item.destination, &detail);
         }
         for (location, parked) in &plan.whole {
-            let scope = location
-                .as_deref()
-                .map_or(ParkedScope::ForAll, ParkedScope::Destination);
+            let scope = ParkedScope::Destination(location);
             let removed = (parked.event.sequence.clone(), parked.event.id().to_owned());
             let mut change = Change::new(command, now);
             change.add(&plan.key, vec![removed], KeyState::Parked);

@@ -7,7 +7,6 @@ use async_trait::async_trait;
 use super::{Contents, MemoryParking, StoreChange, StoreLink};
 use crate::parking::ParkingError;
 use crate::parking::backlog::record::{BacklogId, KeyRecord, PlacedEntry};
-use crate::parking::backlog::settings::ENABLED_BY_DEFAULT;
 use crate::parking::backlog::store::{
     BacklogStore, BacklogWrite, KeyChange, KeyLookup, StoreOverview, placed_entry, result_per_write,
 };
@@ -52,7 +51,7 @@ impl Contents {
             let added_entry = placed_entry(&change.id.key, position, bytes);
             link.changed(StoreChange::Stored(
                 added_entry.entry.event.id(),
-                &change.id.destination,
+                added_entry.entry.name_in_history(&change.id),
             ));
             entries.insert(position.clone(), added_entry);
         }
@@ -62,7 +61,8 @@ impl Contents {
             .filter_map(|(at, _)| entries.remove(at))
         {
             let event = removed.entry.event.id();
-            link.changed(StoreChange::Removed(event, &change.id.destination));
+            let name = removed.entry.name_in_history(&change.id);
+            link.changed(StoreChange::Removed(event, name));
         }
         match &change.after {
             Some(record) => self.records.insert(change.id.clone(), record.clone()),
@@ -107,7 +107,6 @@ impl BacklogStore for MemoryParking {
 
     async fn lookup(&self, key: &str, idempotency_key: &str) -> Result<KeyLookup, ParkingError> {
         self.call(|contents| KeyLookup {
-            may_be_parked: contents.parked.contains_key(key),
             records: contents.records_of(key),
             done: contents.done_destinations(idempotency_key),
         })
@@ -183,13 +182,9 @@ impl BacklogStore for MemoryParking {
     }
 
     async fn overview(&self) -> Result<StoreOverview, ParkingError> {
-        self.call(|contents| {
-            let mut settings = contents.settings.clone();
-            settings.insert(ENABLED_BY_DEFAULT.into(), "true".into());
-            StoreOverview {
-                settings: Some(settings),
-                totals: contents.totals.clone(),
-            }
+        self.call(|contents| StoreOverview {
+            settings: contents.settings.clone(),
+            totals: contents.totals.clone(),
         })
         .await
     }

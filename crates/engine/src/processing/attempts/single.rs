@@ -231,7 +231,7 @@ impl<'a, D: Deliver, P: Parking> AttemptSeries<'a, D, P> {
             latency,
             (breaker, active.declaration.is_owned),
             // A failed probe leaves the event parked.
-            self.is_from_queue || self.origin == Origin::Probe,
+            matches!(self.origin, Origin::Queue | Origin::Probe),
         );
         let result = telemetry.attempted(self.name, &outcome);
         let Err(failed) = outcome else {

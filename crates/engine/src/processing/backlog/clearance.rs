@@ -10,7 +10,7 @@ use hookgate_delivery::parking::backlog::key::{KeyBacklog, Release};
 use hookgate_delivery::parking::backlog::record::{
     BEHIND_PARKED_PREFIX, BacklogState, KeyRecord, RetryRate,
 };
-use hookgate_delivery::parking::command::Change;
+use hookgate_delivery::parking::command::Audit;
 use hookgate_delivery::parking::{Parking, ParkingError};
 
 use super::BacklogWorker;
@@ -148,9 +148,8 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
                     error,
                 ))));
             }
-            let mut change = Change::retry_for(event, wall_ms());
-            change.steps.clear();
-            source.store().change_for_all(&change).await?;
+            let audit = Audit::retry_for(event, wall_ms());
+            source.store().write_audit(&audit).await?;
             source
                 .change_parked(&[], BacklogState::Retry, RetryRate::default(), None)
                 .await?;

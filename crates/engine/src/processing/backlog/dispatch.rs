@@ -7,32 +7,28 @@ use std::time::Duration;
 
 use futures_util::FutureExt as _;
 use futures_util::future::{BoxFuture, join_all};
-use hookgate_delivery::clock::wall_ms;
 use hookgate_delivery::destination::Deliver;
 use hookgate_delivery::event::Event;
 use hookgate_delivery::failpoint;
 use hookgate_delivery::parking::backlog::key::{AddReason, KeyBacklog, NewEntry};
-use hookgate_delivery::parking::backlog::record::{
-    BacklogId, BacklogState, KeyRecord, PlacedEntry,
-};
+use hookgate_delivery::parking::backlog::record::{BacklogId, KeyRecord, PlacedEntry};
+use hookgate_delivery::parking::backlog::route_check::RouteCheck;
 use hookgate_delivery::parking::backlog::store::KeyLookup;
-use hookgate_delivery::parking::command::Change;
 use hookgate_delivery::parking::unrouted::NO_ROUTE_ERROR;
-use hookgate_delivery::parking::{FailureRecord, Parking, ParkingError};
+use hookgate_delivery::parking::{FailureRecord, Parking};
 use hookgate_message::Received;
 use tokio::sync::Mutex;
 use tokio::time::timeout;
 use tokio_util::task::AbortOnDropHandle;
 
 use super::BacklogWorker;
+use super::add::AddOutcome;
 use super::entry::RoutedEvent;
 use super::patience::{MovableLease, Patience, PendingMessages};
 use super::route_rules::RouteRules;
 use crate::processing::attempts::{AttemptResult, Origin, Selection, Undelivered};
 use crate::processing::fair_budget::{Demand, Grant};
-use crate::processing::report::{
-    done_label, report_parked, unattempted_failure, unreadable_failure,
-};
+use crate::processing::report::{done_label, unattempted_failure, unreadable_failure};
 use crate::processing::shared_message::SharedMessage;
 use crate::processing::{WorkError, WorkLease};
 use crate::routing::changes::without;
@@ -43,24 +39,29 @@ use crate::routing::{ActiveDestination, Routing};
 #[derive(Debug, Clone)]
 pub(crate) enum DispatchMode {
     /// The event is attempted, and moves if it waits too long.
-    Attempt(Origin, PendingMessages),
+    Attempt(PendingMessages),
     /// The event is added without an attempt.
     Add(AddReason),
-    /// The event's tenant is paused or unknown, or earlier events of its key are still held. It is added to the backlog of
-    /// this name, from which it is routed later.
-    Held(String),
-    /// The destinations are left to the caller.
-    ExistingOnly,
+    /// Earlier routes have selected these destinations. The event is added to their backlogs, where the rules for a change of
+    /// the routes apply.
+    Owed(Vec<(String, AddReason)>),
 }
 
-/// What became of an event at one destination. For several destinations, the greatest value is reported.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum DispatchOutcome {
-    #[default]
-    Done,
-    Backlogged,
-    Followed,
-    Parked,
+impl DispatchMode {
+    /// Returns the reason for an entry that is added without an attempt.
+    fn reason_for(&self, destination: &str) -> AddReason {
+        let reason = match self {
+            Self::Add(reason) => Some(reason),
+            Self::Owed(owed) => owed
+                .iter()
+                .find(|(name, _)| name == destination)
+                .map(|(_, reason)| reason),
+            Self::Attempt(_) => None,
+        };
+        reason
+            .cloned()
+            .unwrap_or(AddReason::Waiting(Duration::ZERO, None))
+    }
 }
 
 /// The progress of an event at its destinations.
@@ -72,7 +73,8 @@ pub(crate) struct DispatchProgress {
     pub is_recorded: bool,
     /// Whether filters have excluded any destination.
     pub is_filtered: bool,
-    pub outcome: DispatchOutcome,
+    /// The most serious outcome at the destinations whose backlogs have the event.
+    pub outcome: Option<AddOutcome>,
     /// The number of destinations that are not done.
     remaining: usize,
 }
@@ -80,12 +82,10 @@ pub(crate) struct DispatchProgress {
 impl DispatchProgress {
     /// Returns the value of the `outcome` label.
     pub fn label(&self) -> &'static str {
-        match self.outcome {
-            DispatchOutcome::Done => done_label(&self.done, self.is_filtered),
-            DispatchOutcome::Backlogged => "backlogged",
-            DispatchOutcome::Followed => "followed",
-            DispatchOutcome::Parked => "parked",
-        }
+        (self.outcome).map_or_else(
+            || done_label(&self.done, self.is_filtered),
+            AddOutcome::label,
+        )
     }
 }
 
@@ -136,7 +136,8 @@ struct Dispatch<'a, D, P, H> {
     message: &'a Arc<SharedMessage>,
     received: &'a Received<'a>,
     routed: &'a FilterResult<'a>,
-    records: &'a [KeyRecord],
+    /// Whether `routed` is from earlier routes than `routing`.
+    is_owed: bool,
     lease: &'a H,
     /// Held while the progress record is written, because each write replaces the whole record.
     progress: Mutex<DispatchProgress>,
@@ -159,28 +160,21 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
             Err(error) => return Ok(Err(unreadable_failure(event, error))),
         };
         let result = match mode {
-            DispatchMode::Held(backlog) => Some(FilterResult {
-                selected: lookup
-                    .done
-                    .iter()
-                    .chain([backlog])
-                    .map(String::as_str)
-                    .collect(),
-                ..FilterResult::default()
-            }),
-            _ => routing.filter(received, (!event.is_large()).then_some(&message.cache)),
+            DispatchMode::Owed(owed) => {
+                let names = owed.iter().map(|(name, _)| name).chain(&lookup.done);
+                Some(routing.selected_earlier(received, names))
+            }
+            DispatchMode::Attempt(_) | DispatchMode::Add(_) => {
+                routing.filter(received, (!event.is_large()).then_some(&message.cache))
+            }
         };
         let Some(routed) = result else {
             return Ok(Err(unattempted_failure(NO_ROUTE_ERROR.into())));
         };
-        let mut targets = targets(&routing, &routed.selected, lookup);
-        if matches!(mode, DispatchMode::ExistingOnly) {
-            targets.retain(|target| target.must_wait);
-        } else {
-            self.work
-                .telemetry
-                .record_filtered(received, &without(&routed.excluded, &lookup.done));
-        }
+        let targets = targets(&routing, &routed.selected, lookup);
+        self.work
+            .telemetry
+            .record_filtered(received, &without(&routed.excluded, &lookup.done));
         let dispatch = Dispatch {
             worker: self,
             routing: &routing,
@@ -188,7 +182,7 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
             message: &message,
             received,
             routed: &routed,
-            records: &lookup.records,
+            is_owed: matches!(mode, DispatchMode::Owed(_)),
             lease,
             progress: Mutex::new(DispatchProgress {
                 done: lookup.done.clone(),
@@ -202,19 +196,6 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
         results.into_iter().collect::<Result<(), _>>()?;
         Ok(Ok(dispatch.progress.into_inner()))
     }
-
-    /// Starts the delivery of a key to which an entry was added, without waiting for the next poll.
-    pub(crate) fn notify_of(&self, key: &KeyBacklog) {
-        match key
-            .state()
-            .filter(|_| key.record().is_some_and(|record| record.lease.is_none()))
-        {
-            Some(BacklogState::Waiting) => self.wake(&key.id().destination),
-            // If the channel is full, the next poll finds the key.
-            Some(BacklogState::Retry) => drop(self.runtime.retries.0.try_send(key.id().clone())),
-            Some(BacklogState::Parked) | None => {}
-        }
-    }
 }
 
 impl<D: Deliver, P: Parking, H: WorkLease + Send + 'static> Dispatch<'_, D, P, Arc<H>> {
@@ -224,19 +205,15 @@ impl<D: Deliver, P: Parking, H: WorkLease + Send + 'static> Dispatch<'_, D, P, A
             .get(target.destination)
             .filter(|_| !target.must_wait);
         let reason = match (mode, active_destination) {
-            (DispatchMode::Attempt(origin, pending), Some(active_destination))
+            (DispatchMode::Attempt(pending), Some(active_destination))
                 if self.may_attempt(active_destination) =>
             {
-                match self
-                    .attempt(target, active_destination, *origin, *pending)
-                    .await?
-                {
+                match self.attempt(target, active_destination, *pending).await? {
                     Some(reason) => reason,
                     None => return Ok(()),
                 }
             }
-            (DispatchMode::Add(reason), _) => reason.clone(),
-            _ => AddReason::Waiting(Duration::ZERO, None),
+            _ => mode.reason_for(target.destination),
         };
         Box::pin(self.add(target, reason)).await?;
         Ok(())
@@ -282,7 +259,6 @@ impl<D: Deliver, P: Parking, H: WorkLease + Send + 'static> Dispatch<'_, D, P, A
         &self,
         target: &Target<'_>,
         active: &ActiveDestination<D>,
-        origin: Origin,
         pending: PendingMessages,
     ) -> Result<Option<AddReason>, WorkError> {
         let runtime = &self.worker.runtime;
@@ -299,8 +275,7 @@ impl<D: Deliver, P: Parking, H: WorkLease + Send + 'static> Dispatch<'_, D, P, A
         let Some(grant) = self.reserve(target, active, &mut wait_policy).await else {
             return Ok(Some(AddReason::Waiting(Duration::ZERO, None)));
         };
-        let mut attempts =
-            self.attempts_future(target.destination, origin, Arc::clone(&lease), grant);
+        let mut attempts = self.attempts_future(target.destination, Arc::clone(&lease), grant);
         let breaker = &active.destination.breaker;
         let tenant = self.received.tenant;
         let result = loop {
@@ -351,7 +326,6 @@ impl<D: Deliver, P: Parking, H: WorkLease + Send + 'static> Dispatch<'_, D, P, A
     fn attempts_future(
         &self,
         name: &str,
-        origin: Origin,
         lease: Arc<MovableLease<H>>,
         grant: Grant,
     ) -> BoxFuture<'static, AttemptResult> {
@@ -373,7 +347,9 @@ impl<D: Deliver, P: Parking, H: WorkLease + Send + 'static> Dispatch<'_, D, P, A
                 version,
                 history: None,
             };
-            selection.deliver(&work, received, origin, &*lease).await
+            selection
+                .deliver(&work, received, Origin::Queue, &*lease)
+                .await
         })
     }
 
@@ -457,108 +433,18 @@ impl<D: Deliver, P: Parking, H: WorkLease + Send + 'static> Dispatch<'_, D, P, A
             received: self.received,
             routed: self.routed,
         };
-        let mut new_entry =
-            routed_event.entry_after(self.records, &event, target.destination, reason);
+        let mut new_entry = routed_event.entry(&event, target.destination, reason);
+        if self.is_owed {
+            new_entry.check = RouteCheck::default();
+        }
         let id = BacklogId::new(self.event.group(), target.destination);
         let mut key = runtime.backlog.key(id, target.record.cloned());
-        self.check_enabled(target)?;
-        let was_parked = key.state() == Some(BacklogState::Parked);
-        let is_parking = was_parked || matches!(new_entry.reason, AddReason::Failed(_));
-        failpoint::here(if is_parking {
-            failpoint::BEFORE_PARK
-        } else {
-            failpoint::BEFORE_BACKLOG
-        });
-
-        // The audit record is written first, so that a crash can repeat it but cannot lose it.
-        let is_audited = key.is_released_by(&new_entry);
-        if is_audited {
-            self.audit_retry().await?;
-        }
-
         let mut done = progress.done.clone();
         done.push(target.destination.to_owned());
-        let mut result = key.add(&mut new_entry, Some(&done)).await;
-        while let Err(error) = result {
-            work.store()
-                .back_off(self.event.group(), &**self.lease, error)
-                .await?;
-            self.check_enabled(target)?;
-            result = self.add_again(&mut key, &mut new_entry, &done).await;
-        }
-        work.store().record_success();
-        let outcome = match (&new_entry.reason, key.state()) {
-            (AddReason::Failed(failed), _) => {
-                report_parked(&work.telemetry, self.event, failed);
-                DispatchOutcome::Parked
-            }
-            (_, Some(BacklogState::Parked | BacklogState::Retry)) => DispatchOutcome::Followed,
-            _ => DispatchOutcome::Backlogged,
-        };
-        if outcome != DispatchOutcome::Parked {
-            work.telemetry.history.waiting(
-                self.event,
-                target.destination,
-                outcome == DispatchOutcome::Followed,
-            );
-        }
+        let add = (self.worker).add_entry(&mut key, &mut new_entry, &done, &**self.lease);
+        progress.outcome = progress.outcome.max(Some(add.await?));
         (progress.done, progress.is_recorded) = (done, true);
-        (progress.remaining, progress.outcome) =
-            (progress.remaining - 1, progress.outcome.max(outcome));
-        drop(progress);
-
-        failpoint::here(if is_parking {
-            failpoint::AFTER_PARK
-        } else {
-            failpoint::AFTER_BACKLOG
-        });
-        if was_parked && !is_audited && key.state() == Some(BacklogState::Retry) {
-            self.audit_retry().await?;
-        }
-        self.worker.notify_of(&key);
+        progress.remaining -= 1;
         Ok((key, new_entry))
-    }
-
-    /// Fails if the key has no backlog yet, and `migrate --revert` has turned the backlog off since the event's dispatch
-    /// began. The event then stays in the queue.
-    fn check_enabled(&self, target: &Target<'_>) -> Result<(), WorkError> {
-        if target.must_wait || self.worker.runtime.backlog.is_enabled() {
-            Ok(())
-        } else {
-            Err(WorkError::Stopping)
-        }
-    }
-
-    /// Repeats a write that failed. The write may have been applied, and its entry may even have been delivered since.
-    async fn add_again(
-        &self,
-        key: &mut KeyBacklog,
-        new: &mut NewEntry,
-        done: &[String],
-    ) -> Result<(), ParkingError> {
-        key.refresh().await?;
-        let stored_progress = self
-            .worker
-            .work
-            .parking
-            .done(self.event.idempotency_key())
-            .await?;
-        if done.iter().all(|name| stored_progress.contains(name)) {
-            Ok(())
-        } else {
-            key.add(new, Some(done)).await
-        }
-    }
-
-    /// Writes the audit record for a retry that the arrival of this event starts.
-    async fn audit_retry(&self) -> Result<(), ParkingError> {
-        let mut change = Change::retry_for(self.event, wall_ms());
-        change.steps.clear();
-        let write = || self.worker.runtime.backlog.store.change_for_all(&change);
-        self.worker
-            .work
-            .store()
-            .retry(self.event.group(), &**self.lease, write)
-            .await
     }
 }

@@ -58,6 +58,9 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
         if key.record().is_some_and(KeyRecord::is_expired) {
             return Box::pin(self.resume_or_probe(key, clearance)).await;
         }
+        if key.record().is_some_and(|record| self.may_continue(record)) {
+            return Box::pin(self.continue_held_key(key)).await;
+        }
         let now = wall_ms();
         let state = reason.state();
         let record = key

@@ -6,12 +6,12 @@ use hookgate_delivery::clock::wall_ms;
 use hookgate_delivery::destination::Deliver;
 use hookgate_delivery::event::Event;
 use hookgate_delivery::guard;
+use hookgate_delivery::parking::FailureRecord;
 use hookgate_delivery::parking::backlog::key::{AddReason, NewEntry};
 use hookgate_delivery::parking::backlog::record::{BacklogEntry, EntryRoute, KeyRecord};
 use hookgate_delivery::parking::backlog::route_check::RouteCheck;
 use hookgate_message::Received;
 
-use super::route_rules::RouteRules;
 use crate::routing::Routing;
 use crate::routing::changes::without;
 use crate::routing::filter::FilterResult;
@@ -24,38 +24,15 @@ pub(crate) struct RoutedEvent<'a, D> {
 }
 
 /// Returns the reason for adding an event that comes from `record`. An operator's retry continues at the new destination.
-pub(super) fn inherited_reason(record: &KeyRecord) -> AddReason {
+pub(super) fn inherited_reason(record: &KeyRecord, failed: Option<FailureRecord>) -> AddReason {
     if record.is_waiting() {
         AddReason::Waiting(Duration::ZERO, None)
     } else {
-        AddReason::Retry(record.rate, None)
+        AddReason::Retry(record.rate, failed)
     }
 }
 
 impl<D: Deliver> RoutedEvent<'_, D> {
-    /// Like [`Self::entry`], for an event that comes after those in the key's `records`.
-    pub fn entry_after(
-        &self,
-        records: &[KeyRecord],
-        kept_event: &Event,
-        destination: &str,
-        reason: AddReason,
-    ) -> NewEntry {
-        let mut new_entry = self.entry(kept_event, destination, reason);
-        let mut other_records = records
-            .iter()
-            .filter(|record| record.id.destination != destination)
-            .peekable();
-        if let Some(rules) = other_records
-            .peek()
-            .map(|record| RouteRules::new(self.routing, record))
-            && other_records.any(|record| rules.is_moving_to(record, destination))
-        {
-            new_entry.entry.mark_behind_handover();
-        }
-        new_entry
-    }
-
     /// Returns the entry for one destination. `kept_event` is the event as the store must hold it.
     pub fn entry(&self, kept_event: &Event, destination: &str, reason: AddReason) -> NewEntry {
         let Self {
@@ -90,6 +67,7 @@ impl<D: Deliver> RoutedEvent<'_, D> {
                 route,
                 moved_from: None,
                 failed,
+                is_parked_for_all: false,
             },
             reason,
             check: RouteCheck::new(&routing.source_routes(received.tenant, received.source)),

@@ -5,9 +5,9 @@ use std::time::Duration;
 use hookgate_delivery::clock::wall_ms;
 use hookgate_delivery::destination::Deliver;
 use hookgate_delivery::log_target;
+use hookgate_delivery::parking::backlog::copied_range::CopiedRange;
 use hookgate_delivery::parking::backlog::cursor::EntryCursor;
 use hookgate_delivery::parking::backlog::key::{KeyBacklog, Release};
-use hookgate_delivery::parking::backlog::mixed_fleet::CopiedRange;
 use hookgate_delivery::parking::backlog::record::{BacklogState, KeyRecord, PlacedEntry};
 use hookgate_delivery::parking::backlog::route_check::ReviewResult;
 use hookgate_delivery::parking::{Parking, ParkingError};
@@ -19,9 +19,6 @@ use super::entry::{RoutedEvent, inherited_reason};
 use super::route_rules::{Handover, RouteRules};
 use crate::routing::Routing;
 use crate::routing::changes::without;
-
-/// The maximum number of keys whose review a worker remembers by itself.
-const MAX_REMEMBERED_KEYS: usize = 10_000;
 
 impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
     /// Returns whether `destination` has to give or receive any of a key's entries. It needs no lease, and moves nothing.
@@ -43,12 +40,6 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
         };
         let mut result = ReviewResult::default();
         let mut entries = EntryCursor::new(&record);
-        if let Some((digest, from)) = self.runtime.reviewed.lock().await.remove(&record.id)
-            && digest == rules.routes.digest
-            && record.check.is_blank()
-        {
-            entries.from = from;
-        }
         while let Some(entry) = entries.next(key.store()).await? {
             if let Some(handover) = rules.handover(&record, &entry) {
                 let names = handover
@@ -57,14 +48,6 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
                     .chain([&*record.id.destination]);
                 result.pending.extend(names.map(str::to_owned));
             }
-        }
-        let is_matched = |route| rules.is_matched(route, &record.id.destination);
-        if record.check.is_blank() && result.pending.is_empty() && record.routes().all(is_matched) {
-            let mut reviewed = self.runtime.reviewed.lock().await;
-            if reviewed.len() >= MAX_REMEMBERED_KEYS {
-                reviewed.clear();
-            }
-            reviewed.insert(record.id.clone(), (rules.routes.digest, entries.from));
         }
         key.end_review(ticket, &rules.routes, &result, None).await?;
         Ok(result.pending.contains(destination))
@@ -123,7 +106,7 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
             if !is_current || is_stopped || !key.keep_lease().await? {
                 return Ok(false);
             }
-            range.include(&entry);
+            range.include(&entry.position, entry.entry.added_at);
             let Some(handover) = rules.handover(&record, &entry) else {
                 has_gap |= !rules.is_matched(&entry.entry.route, name)
                     && !record.check.is_copied(&rules.routes, &entry.position);
@@ -185,7 +168,7 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
             let Ok(kept_event) = self.work.large.keep(&stored_entry.event).await else {
                 return Ok(false);
             };
-            let mut new_entry = event.entry(&kept_event, name, inherited_reason(record));
+            let mut new_entry = event.entry(&kept_event, name, inherited_reason(record, None));
             new_entry
                 .entry
                 .route

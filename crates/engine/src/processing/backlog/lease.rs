@@ -160,7 +160,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_lease_that_is_old_when_the_attempt_begins_is_renewed_before_it_expires() {
         let (work, _directory) = processor(Declaration::default());
-        let backlog = &work.backlog.as_ref().unwrap().backlog;
+        let backlog = &work.backlog.backlog;
         let mut key = backlog.key(BacklogId::new("a", "app"), None);
         let event = sample("a", "a0", 0);
         let mut new_entry = NewEntry::sample(event, 0, EntryRoute::default(), AddReason::InAttempt);

@@ -93,7 +93,7 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
         let overview = backlog.store.overview().await?;
         let old_snapshot = backlog.snapshot.load_full();
         let mut settings = BacklogSettings::of(&overview)?;
-        self.work.routing.switches.load(overview.settings.as_ref());
+        self.work.routing.switches.load(&overview.settings);
         self.synchronize_pauses(&mut settings).await;
         let mut events = BTreeMap::<String, u64>::new();
         for ((destination, _), count) in overview.totals {
@@ -122,14 +122,13 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
             .buffer_unordered(CONCURRENT_READS)
             .try_collect()
             .await?;
-        self.log_switch(old_snapshot.settings.is_enabled, settings.is_enabled);
         let snapshot = Arc::new(BacklogSnapshot { settings, sizes });
         backlog.snapshot.store(Arc::clone(&snapshot));
         self.work
             .telemetry
             .set_backlog_gauges(&snapshot, &old_snapshot, wall_ms());
         self.runtime.loaded.cancel();
-        if is_full && snapshot.settings.is_enabled && backlog.store.is_shared() {
+        if is_full && backlog.store.is_shared() {
             self.close_idle_circuits(&snapshot);
         }
         for (name, size) in &snapshot.sizes {
@@ -183,17 +182,6 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
             {
                 breaker.close_circuit();
             }
-        }
-    }
-
-    fn log_switch(&self, was_enabled: bool, is_enabled: bool) {
-        match (self.runtime.loaded.is_cancelled(), was_enabled, is_enabled) {
-            (true, false, true) => tracing::info!(target: log_target::EVENTS, "the backlog is on"),
-            (false, _, false) | (true, true, false) => tracing::warn!(
-                target: log_target::EVENTS,
-                "the backlog is off, so one destination can delay the others: see `hookgate migrate --help`"
-            ),
-            _ => {}
         }
     }
 }

@@ -82,9 +82,6 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
 
     /// Applies the stored pauses to the circuit breakers, and stores the pauses that 410 responses have caused.
     pub(super) async fn synchronize_pauses(&self, settings: &mut BacklogSettings) {
-        if !settings.is_supported {
-            return;
-        }
         let routing = self.work.routing.load_full();
         let store = &*self.runtime.backlog.store;
         let unsaved_holds = std::mem::take(&mut *self.runtime.unsaved_holds());

@@ -3,14 +3,13 @@
 use futures_util::future::BoxFuture;
 use hookgate_delivery::destination::Deliver;
 use hookgate_delivery::event::Event;
-use hookgate_delivery::parking::ParkedEvent;
 use hookgate_delivery::parking::backlog::key::RemovalReason;
-use hookgate_delivery::parking::backlog::record::{KeyRecord, PlacedEntry, RetryRate};
+use hookgate_delivery::parking::backlog::record::{KeyRecord, PlacedEntry};
 use hookgate_delivery::parking::command::rerouting::{Decision, RetryRules};
 use hookgate_message::Received;
 
+use super::held::{owed_destinations, release_destinations};
 use super::route_rules::RouteRules;
-use crate::processing::without_backlog::unrouted::required_destinations;
 use crate::reshape::input::InputCache;
 use crate::reshape::script::any_passes;
 use crate::routing::Routing;
@@ -94,16 +93,23 @@ async fn decide_entry<D: Deliver>(
     }
 }
 
-async fn decide_event<D: Deliver>(routing: &Routing<D>, parked: &ParkedEvent) -> Decision {
-    let event = &parked.event;
+async fn decide_held<D: Deliver>(
+    routing: &Routing<D>,
+    record: &KeyRecord,
+    entry: &PlacedEntry,
+) -> Decision {
+    let event = &entry.entry.event;
+    let done = &entry.entry.route.others;
     let message = event.whole();
     let Ok(received) = &Received::read_unresolved(&message) else {
         return Decision::Kept;
     };
-    let failed = parked.failed.as_ref().filter(|failed| failed.was_routed());
-    let is_new = failed.is_none() && parked.done.is_empty();
+    let failed = record
+        .latest_failure(entry)
+        .filter(|failed| failed.was_routed());
+    let is_new = failed.is_none() && done.is_empty();
     let matched = match routing.route(received) {
-        Some(names) => without(&names, &parked.done),
+        Some(names) => without(&names, done),
         None if is_new && routing.should_skip(received.tenant, received.source, received.kind) => {
             Vec::new()
         }
@@ -117,12 +123,13 @@ async fn decide_event<D: Deliver>(routing: &Routing<D>, parked: &ParkedEvent) ->
     let Some(mut selected) = filters.apply(&matched).await else {
         return Decision::Unknown;
     };
-    let mut expected = parked.owed_destinations();
+    let mut expected = owed_destinations(entry, done);
+    let mut required = expected.clone();
+    release_destinations(routing, &mut required, (event, received), done);
     expected.extend(failed.map(|failed| &*failed.destination));
-    let required = required_destinations(routing, parked, &parked.done, RetryRate::default());
     let left = without(
-        &expected,
-        &[&parked.done[..], &selected, &required].concat(),
+        &without(&expected, &[&done[..], &selected].concat()),
+        &required,
     );
     if left.is_empty() && !(is_new && selected.is_empty()) {
         return Decision::Kept;
@@ -145,22 +152,10 @@ impl<D: Deliver> RetryRules for Routing<D> {
         record: &'a KeyRecord,
         entry: &'a PlacedEntry,
     ) -> BoxFuture<'a, Decision> {
-        if !record.is_held() {
-            return Box::pin(decide_entry(self, record, entry));
+        if record.is_held() {
+            Box::pin(decide_held(self, record, entry))
+        } else {
+            Box::pin(decide_entry(self, record, entry))
         }
-        // A held event has yet to be routed.
-        let served = record.served(&entry.entry.route).into_iter();
-        let parked = ParkedEvent {
-            event: entry.entry.event.clone(),
-            parked_at: record.parked_at,
-            failed: None,
-            done: served.map(str::to_owned).collect(),
-            acknowledged: true,
-        };
-        Box::pin(async move { decide_event(self, &parked).await })
-    }
-
-    fn decide_event<'a>(&'a self, parked: &'a ParkedEvent) -> BoxFuture<'a, Decision> {
-        Box::pin(decide_event(self, parked))
     }
 }

@@ -82,7 +82,7 @@ impl<'a, D: Deliver> RouteRules<'a, D> {
             // The destination's routes may have changed and changed back.
             !record.check.is_complete(&self.routes) && record.routes().any(is_unmatched)
         } else {
-            // An earlier release erases the check with every write, which must not cause a review each time.
+            // A record without a check needs no review while its routes still agree with it.
             !record.check.is_blank()
                 || record.routes().any(is_unmatched)
                 || self.may_go_to(record, |_| true)
@@ -108,16 +108,6 @@ impl<'a, D: Deliver> RouteRules<'a, D> {
             && self.needs_review(record)
             && !self.is_settled(record, destination)
             && self.may_go_to(record, |name| name == destination)
-    }
-
-    /// Like [`Self::may_precede`], but only if a type that the record lists now goes to `destination` instead.
-    pub fn is_moving_to(&self, record: &KeyRecord, destination: &str) -> bool {
-        self.may_precede(record, destination)
-            && record.routes().any(|route| {
-                !self.is_matched(route, &record.id.destination)
-                    && self.is_matched(route, destination)
-                    && !record.served(route).contains(&destination)
-            })
     }
 
     /// Returns whether a record must be dealt with before `destination` gets an event of the key.
@@ -173,7 +163,9 @@ impl<'a, D: Deliver> RouteRules<'a, D> {
             let is_settled = |name| record.check.is_settled(&self.routes, name);
             let is_done = is_settled(own_destination)
                 || record.check.is_copied(&self.routes, &entry.position)
-                || record.is_in_copied_range(&self.routes, entry);
+                || record.copied.as_ref().is_some_and(|range| {
+                    range.contains(&self.routes, &entry.position, entry.entry.added_at)
+                });
             found
                 .successors
                 .retain(|name| !is_done && !is_settled(name));

@@ -5,6 +5,7 @@ use hookgate_delivery::destination::Deliver;
 use hookgate_delivery::event::Event;
 use hookgate_delivery::failpoint;
 use hookgate_delivery::log_target;
+use hookgate_delivery::parking::backlog::held::progress_key;
 use hookgate_delivery::parking::backlog::key::{KeyBacklog, Release, RemovalReason};
 use hookgate_delivery::parking::backlog::record::{
     BacklogId, BacklogState, KeyRecord, PlacedEntry,
@@ -12,7 +13,6 @@ use hookgate_delivery::parking::backlog::record::{
 use hookgate_delivery::parking::items::{forget_items, log_deletion};
 use hookgate_delivery::parking::{Parking, ParkingError};
 use hookgate_interfaces::history::StepKind;
-use hookgate_interfaces::reserved::ReservedKey;
 use hookgate_message::Received;
 
 use super::BacklogWorker;
@@ -92,13 +92,9 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
             return Ok(());
         };
         let is_retry = !record.is_waiting();
+        let is_held = record.is_held();
         if is_retry && let Release::Parked(failed) = &mut release {
-            let earlier_failure = record
-                .failure_at(&entry.position)
-                .map(|history| &history.latest);
-            *failed = failed
-                .clone()
-                .after(earlier_failure.or(entry.entry.failed.as_ref()));
+            *failed = failed.clone().after(record.latest_failure(entry));
         }
         match release {
             Release::Unchanged => {}
@@ -131,10 +127,13 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
             }
             _ => {}
         }
+        if is_held && matches!(release, Release::Parked(_)) {
+            Box::pin(self.correct_history(key.id(), &entry.position, event)).await;
+        }
         Ok(())
     }
 
-    /// Records why a destination is no longer owed an event.
+    /// Records why a destination is no longer owed an event. The empty name stands for all destinations.
     fn record_removal(&self, event: &Event, destination: &str, reason: RemovalReason) {
         let telemetry = &self.work.telemetry;
         let history = &telemetry.history;
@@ -150,12 +149,16 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
             }
             RemovalReason::Unmatched => history.unmatched(event, destination),
             RemovalReason::HandedOver => history.rerouted(event, destination),
+            RemovalReason::Routed if destination.is_empty() => {}
             RemovalReason::Routed => history.step(
                 event,
                 StepKind::Rerouted,
                 destination,
                 "the event is no longer held",
             ),
+            RemovalReason::DroppedByRoutes if destination.is_empty() => {
+                history.dropped_by_routes(event);
+            }
             RemovalReason::DroppedByRoutes => history.dropped_at(event, destination),
         }
     }
@@ -180,7 +183,7 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
         let may_be_partial = (has_failed || !is_delivered) && key.is_leased();
         let by_state = |waiting, retry| if is_retry { retry } else { waiting };
 
-        self.record_removal(event, &key.id().destination, reason);
+        self.record_removal(event, entry.entry.name_in_history(key.id()), reason);
         work.telemetry.history.flush_event(event).await;
         failpoint::here(by_state(failpoint::AFTER_DRAIN, failpoint::AFTER_RETRY));
         let next_entry = loop {
@@ -192,13 +195,10 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
         work.store().record_success();
 
         let name = &*key.id().destination;
-        work.large
-            .delete_kept(event, Some((name, &entry.position)))
-            .await;
+        work.large.delete_kept(event, (name, &entry.position)).await;
         work.items().finish(event, name).await;
         if may_be_partial && is_held {
-            let progress =
-                ReservedKey::HeldProgress(&event.sequence, event.idempotency_key()).encode();
+            let progress = progress_key(event);
             log_deletion(self.runtime.backlog.progress(&progress, &[]).await);
         } else if may_be_partial {
             Box::pin(forget_items(&*work.parking, name, event.idempotency_key())).await;

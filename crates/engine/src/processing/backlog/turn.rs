@@ -11,12 +11,12 @@ use hookgate_delivery::parking::unrouted::{NO_ROUTE_ERROR, unrouted_message};
 use hookgate_delivery::parking::{FailureRecord, Parking, ParkingError};
 use hookgate_message::Received;
 
-use super::BacklogWorker;
 use super::clearance::Clearance;
 use super::lease::EntryLease;
 use super::route_rules::{FILTERS_CHANGED_ERROR, RouteRules};
 use super::scheduler::DrainReason;
 use super::settle::EntryResult;
+use super::{BacklogWorker, held};
 use crate::processing::WorkLease as _;
 use crate::processing::attempts::{Origin, Selection, Undelivered, removal_message};
 use crate::processing::rate::RateSchedule;
@@ -66,13 +66,14 @@ impl<D: Deliver, P: Parking> EntryTurn<'_, D, P> {
         if history.is_enabled() && record.failure_at(&entry.position).is_none() {
             history.message(self.shared.message().clone());
         }
+        let has_resumed = record.is_held() && record.failure_at(&entry.position).is_some();
         let received = match (self.shared.read(), &entry.entry.failed) {
             (Err(error), _) => {
                 return self
                     .acquire_lease_for(self.parked_result(unattempted_failure(error.to_string())))
                     .await;
             }
-            (_, Some(failed)) if record.is_waiting() && !failed.is_expiry() => {
+            (_, Some(failed)) if record.is_waiting() && !failed.is_expiry() && !has_resumed => {
                 return self
                     .acquire_lease_for(self.parked_result(failed.clone()))
                     .await;
@@ -101,7 +102,7 @@ impl<D: Deliver, P: Parking> EntryTurn<'_, D, P> {
         }
         if record.is_held() {
             let entry = self.entry_with_body();
-            return Box::pin(worker.route_held_event(record, &entry.entry, received)).await;
+            return Box::pin(worker.route_held_event(record, &entry, received)).await;
         }
         self.attempt(received).await
     }
@@ -177,6 +178,9 @@ impl<D: Deliver, P: Parking> EntryTurn<'_, D, P> {
     }
 
     fn parked_result(&self, failed: FailureRecord) -> EntryResult {
+        if self.record.is_held() {
+            return held::parked_result(self.record, self.entry, failed);
+        }
         EntryResult::Kept(Release::Parked(FailureRecord {
             destination: self.record.id.destination.clone(),
             ..failed
@@ -219,7 +223,8 @@ impl<D: Deliver, P: Parking> EntryTurn<'_, D, P> {
             && rules.routes.names(name)
             && !rules.is_matched(route, name)
         {
-            return Some(self.parked_result(unattempted_failure(NO_ROUTE_ERROR.into())));
+            let error = format!("{NO_ROUTE_ERROR}, and then retry the key");
+            return Some(self.parked_result(unattempted_failure(error)));
         }
         (!rules.routes.names(name)).then(|| {
             let error = unrouted_message(name)

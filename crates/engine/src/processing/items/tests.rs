@@ -144,7 +144,7 @@ async fn the_progress_of_a_batch_lasts_until_its_message_is_deleted() {
     let (work, _directory) = processor(splitting_declaration());
     assert_eq!(attempt(&work, |_| true).await, ["e_0", "e_1", "e_2"]);
     assert_eq!(attempt(&work, |_| true).await, ["e_2"]);
-    let outcome = WorkOutcome::Done {
+    let outcome = WorkOutcome {
         at: vec!["app".into()],
         is_noted: false,
     };

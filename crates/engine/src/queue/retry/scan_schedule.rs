@@ -85,8 +85,8 @@ impl ScanSchedule {
 
 #[cfg(test)]
 mod tests {
-    use hookgate_delivery::parking::command::Change;
-    use hookgate_delivery::parking::store::ParkedStore as _;
+    use hookgate_delivery::parking::command::Audit;
+    use hookgate_delivery::parking::store::ProgressStore as _;
     use hookgate_delivery::testing::memory::MemoryParking;
     use hookgate_delivery::testing::sample;
 
@@ -144,8 +144,8 @@ mod tests {
         measure_wait(&mut schedule, &store, scan, 0).await;
         for has_command in [false, true] {
             if has_command {
-                let change = Change::retry_for(&sample("a", "a0", 0), wall_ms());
-                store.change_for_all(&change).await.unwrap();
+                let audit = Audit::retry_for(&sample("a", "a0", 0), wall_ms());
+                store.write_audit(&audit).await.unwrap();
             }
             let mut scans = 0;
             while scans < 100 && measure_wait(&mut schedule, &store, scan, 1).await == POLL_INTERVAL

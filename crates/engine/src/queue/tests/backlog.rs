@@ -8,7 +8,6 @@ mod shares;
 mod unmatched;
 
 use hookgate_delivery::clock::wall_ms;
-use hookgate_delivery::parking::backlog::settings::ENABLED_SETTING;
 
 use super::queue_failures::seconds;
 use super::*;
@@ -282,26 +281,6 @@ async fn an_unusable_store_leaves_events_in_the_queue() {
         .await;
     assert!(fleet.rig.queue.is_empty());
     assert_eq!(fleet.delivered_ids("a"), numbered_ids("a", 3));
-}
-
-#[tokio::test(start_paused = true)]
-async fn an_event_stays_in_the_queue_if_the_backlog_is_turned_off_during_its_attempt() {
-    let fleet = Fleet::new([("a", ms(800)), ("b", ms(1))]);
-    fleet.destinations["a"].fail("a0", retry_after(20), 2);
-    fleet.send("a", "a", "a0");
-    let store = fleet.rig.parking.backlog().unwrap().0;
-    fleet
-        .run_scenario(async |_| {
-            sleep(ms(100)).await;
-            store.put_setting(ENABLED_SETTING, "false").await.unwrap();
-            sleep(seconds(5)).await;
-            assert!(
-                store.overview().await.unwrap().totals.is_empty() && !fleet.rig.queue.is_empty()
-            );
-            sleep(seconds(120)).await;
-        })
-        .await;
-    assert!(fleet.rig.queue.is_empty() && fleet.delivered_ids("a") == ["a0"]);
 }
 
 #[tokio::test(start_paused = true)]

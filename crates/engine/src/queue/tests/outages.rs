@@ -1,5 +1,4 @@
-//! Tests the retry policy of HTTP destinations with the default settings, using a paused clock. The
-//! events wait in memory, as they do without a backlog, unless a test says otherwise.
+//! Tests the retry policy of HTTP destinations with the default settings, using a paused clock.
 
 use hookgate_delivery::clock::wall_ms;
 use hookgate_delivery::outcome::FailedAttempt;
@@ -68,10 +67,6 @@ struct Scenario {
 impl Scenario {
     /// Starts an engine that receives messages. It does not poll for keys to retry, which would be slow over days.
     fn start(script: Script) -> Self {
-        Self::with_backlog(script, false)
-    }
-
-    fn with_backlog(script: Script, has_backlog: bool) -> Self {
         let directory = tempfile::tempdir().unwrap();
         let closed_port = tokio::net::TcpSocket::new_v4().unwrap();
         closed_port.bind(([127, 0, 0, 1], 0).into()).unwrap();
@@ -97,23 +92,20 @@ impl Scenario {
             Backoff::default(),
         );
         let queue = FakeBroker::default();
-        // While the retention is unknown, each waiting event asks for it every second, which is slow over days.
-        queue.state().retention = Some(Duration::from_hours(14 * 24));
-        let mut work = Processor::new(
+        let work = Processor::new(
             routing,
             Arc::new(FileParking::open(directory.path()).unwrap()),
             Arc::default(),
             CancellationToken::new(),
             &Limits::default(),
         );
-        work.backlog.take_if(|_| !has_backlog);
         let engine = Engine::new(queue.clone(), None, Arc::new(work), Limits::default());
         let task_engine = Arc::clone(&engine);
         let engine_task =
             tokio::spawn(async move { task_engine.pull_loop(&mut KeyTasks::start()).await });
         let backlog = engine.work.backlog_worker();
         let monitor = tokio::spawn(async move {
-            while let Some(backlog) = &backlog {
+            loop {
                 backlog.poll(true).await.unwrap();
                 backlog.runtime.refresh.notified().await;
             }
@@ -186,24 +178,16 @@ async fn an_outage_of_24_hours_parks_nothing_and_keeps_the_order() {
         let mut delivered_ids = scenario.attempts(200);
         delivered_ids.sort_by_key(|id| id.starts_with('b'));
         assert_eq!(delivered_ids, ["a1", "a3", "a5", "b2", "b4"]);
-        let parking = &*scenario.engine.work.parking;
-        assert_eq!(amount(parking).await.events, 0);
-        assert!(
-            parking
-                .done("failing:effect of a1")
-                .await
-                .unwrap()
-                .is_empty()
-        );
+        assert_eq!(amount(&*scenario.engine.work.parking).await.events, 0);
     }
 }
 
 #[tokio::test(start_paused = true)]
 async fn delivery_resumes_within_seconds_of_a_short_outage() {
     for (outage, time_limit) in [(3, 2), (10, 3), (60, 9)] {
-        for (count, has_backlog) in [(1, false), (4, false), (1, true), (4, true)] {
+        for count in [1, 4] {
             let ids = &["a1", "b2", "c3", "d4"][..count];
-            let scenario = Scenario::with_backlog(|_| 503, has_backlog);
+            let scenario = Scenario::start(|_| 503);
             for id in ids {
                 scenario.send(id);
             }
@@ -217,14 +201,7 @@ async fn delivery_resumes_within_seconds_of_a_short_outage() {
 
 #[tokio::test(start_paused = true)]
 async fn a_poison_event_is_parked_while_other_keys_continue() {
-    for has_backlog in [false, true] {
-        park_a_poison_event(has_backlog).await;
-    }
-}
-
-async fn park_a_poison_event(has_backlog: bool) {
-    let scenario = Scenario::with_backlog(|id| if id == "p0" { 500 } else { 200 }, has_backlog);
-    scenario.queue.state().retention = None;
+    let scenario = Scenario::start(|id| if id == "p0" { 500 } else { 200 });
     scenario.send("p0");
     sleep(Duration::from_hours(1)).await;
     assert!(
@@ -266,13 +243,7 @@ async fn park_a_poison_event(has_backlog: bool) {
 
 #[tokio::test(start_paused = true)]
 async fn probes_rotate_so_that_poison_events_cannot_keep_the_circuit_open() {
-    for has_backlog in [false, true] {
-        rotate_probes(has_backlog).await;
-    }
-}
-
-async fn rotate_probes(has_backlog: bool) {
-    let scenario = Scenario::with_backlog(|_| 500, has_backlog);
+    let scenario = Scenario::start(|_| 500);
     for id in ["p0", "q0", "a0", "r0"] {
         scenario.send(id);
     }
@@ -303,32 +274,47 @@ async fn rotate_probes(has_backlog: bool) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn max_age_spans_receives_and_excludes_a_pause() {
-    let scenario = Scenario::start(|_| 503);
-    scenario.send("a1");
-    scenario.pass_half_days(2).await;
-    scenario.destination().breaker.pause();
-    scenario.pass_half_days(5).await;
-    scenario.destination().breaker.resume();
-    scenario.pass_half_days(3).await;
-    sleep(Duration::from_hours(11)).await;
+async fn an_event_that_was_failing_in_the_queue_keeps_its_age() {
+    let scenario = Scenario::start(|_| 429);
+    let parking = &*scenario.engine.work.parking;
+    let age = format!(
+        r#"{{"destination":"app","first_at":1,"age_ms":{},"at":null}}"#,
+        71 * 3_600_000
+    );
+    parking
+        .progress("owed:effect of a1", &["app".into()])
+        .await
+        .unwrap();
+    parking
+        .progress("failing:effect of a1", &[age])
+        .await
+        .unwrap();
+    let mut event = sample("a", "a1", 1).received(wall_ms());
+    event.receives = 2;
+    scenario.queue.send(event);
+    sleep(Duration::from_mins(55)).await;
     assert!(scenario.first_parked_event("a").await.is_none());
-    sleep(Duration::from_hours(1)).await;
-    scenario.queue.expire();
-    sleep(Duration::from_mins(5)).await;
-    let failure_record = scenario
+    sleep(Duration::from_mins(20)).await;
+    let failed = scenario
         .first_parked_event("a")
         .await
         .unwrap()
         .failed
         .unwrap();
     assert_eq!(
-        failure_record.error,
-        "still failing after 3days (`retry.max_age`): 503"
+        failed.error,
+        "still failing after 3days (`retry.max_age`): 429"
     );
     assert_metric(
         &scenario.engine.work,
         "events_expired_total{destination=\"app\"} 1",
+    );
+    assert!(
+        parking
+            .done("failing:effect of a1")
+            .await
+            .unwrap()
+            .is_empty()
     );
 }
 
@@ -356,32 +342,11 @@ async fn a_replay_during_an_outage_ends_after_the_configured_attempts() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn events_that_the_queue_would_soon_delete_are_parked_only_in_a_lasting_outage() {
+async fn max_age_excludes_a_pause() {
     let scenario = Scenario::start(|_| 503);
-    scenario.queue.state().retention = Some(Duration::from_hours(96));
-    // More keys than `max_in_flight`, so that some are received only after others have been parked.
-    for n in 0..150 {
-        let old_timestamp = wall_ms() - 90 * 3_600_000;
-        scenario
-            .queue
-            .send(sample(&format!("old{n}"), &format!("old{n}"), n).received(old_timestamp));
-    }
-    scenario.send("a150");
-    sleep(Duration::from_mins(9)).await;
-    let parking = &*scenario.engine.work.parking;
-    assert_eq!(amount(parking).await.events, 0);
-    sleep(Duration::from_mins(15)).await;
-    assert_eq!(amount(parking).await.events, 150);
-    assert!(scenario.first_parked_event("a").await.is_none());
-}
-
-#[tokio::test(start_paused = true)]
-async fn max_age_in_the_backlog_excludes_a_pause_and_ignores_the_queues_limits() {
-    let scenario = Scenario::with_backlog(|_| 503, true);
-    scenario.queue.state().retention = Some(Duration::from_hours(1));
     scenario.send("a1");
     sleep(Duration::from_mins(1)).await;
-    let runtime = scenario.engine.work.backlog.as_ref().unwrap();
+    let runtime = &scenario.engine.work.backlog;
     let pause = (
         &scenario.application.stored_pause,
         &scenario.destination().breaker,
@@ -408,8 +373,8 @@ async fn max_age_in_the_backlog_excludes_a_pause_and_ignores_the_queues_limits()
 }
 
 /// Starts a scenario in which these events have been failing for `retry.max_age`.
-async fn with_expired(ids: &[&str], has_backlog: bool) -> Scenario {
-    let scenario = Scenario::with_backlog(|_| 429, has_backlog);
+async fn with_expired(ids: &[&str]) -> Scenario {
+    let scenario = Scenario::start(|_| 429);
     for id in ids {
         scenario.send(id);
     }
@@ -428,23 +393,21 @@ impl Scenario {
 
 #[tokio::test(start_paused = true)]
 async fn a_delivery_resumes_expired_keys_in_order_but_not_rejected_ones() {
-    for has_backlog in [false, true] {
-        let scenario = with_expired(&["a1", "a2"], has_backlog).await;
-        assert!(scenario.first_parked_event("a").await.is_some());
-        scenario.respond(|id| if id == "r3" { 400 } else { 200 });
-        for id in ["r3", "b4"] {
-            scenario.send(id);
-        }
-        sleep(Duration::from_mins(15)).await;
-        scenario.retry_keys_for(1).await;
-        assert_eq!(scenario.attempts(200), ["b4", "a1", "a2"], "{has_backlog}");
-        assert_eq!(scenario.attempts(400), ["r3"]);
+    let scenario = with_expired(&["a1", "a2"]).await;
+    assert!(scenario.first_parked_event("a").await.is_some());
+    scenario.respond(|id| if id == "r3" { 400 } else { 200 });
+    for id in ["r3", "b4"] {
+        scenario.send(id);
     }
+    sleep(Duration::from_mins(15)).await;
+    scenario.retry_keys_for(1).await;
+    assert_eq!(scenario.attempts(200), ["b4", "a1", "a2"]);
+    assert_eq!(scenario.attempts(400), ["r3"]);
 }
 
 #[tokio::test(start_paused = true)]
 async fn an_expired_key_continues_after_a_retry_during_the_outage_and_beside_a_poison_event() {
-    let scenario = with_expired(&["a1", "a2", "p3"], true).await;
+    let scenario = with_expired(&["a1", "a2", "p3"]).await;
     scenario.respond(|_| 503);
     run_command(&*scenario.engine.work.parking, CommandKind::Retry, None).await;
     scenario.retry_keys_for(30).await;

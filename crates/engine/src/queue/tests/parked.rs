@@ -1,10 +1,11 @@
 //! Tests retries of parked keys and the handling of dead letters, using a paused clock.
 
+use hookgate_delivery::parking::FailureRecord;
 use hookgate_delivery::parking::command::Command;
-use hookgate_delivery::parking::{FailureRecord, ParkedEvent};
 use hookgate_delivery::testing::history::MemoryHistory;
-use hookgate_delivery::testing::{command, failed, fill, ids};
+use hookgate_delivery::testing::{command, fill, ids, park_for_all, try_hold};
 use hookgate_interfaces::history::StepKind;
+use hookgate_interfaces::reserved::ReservedKey;
 
 use super::queue_failures::seconds;
 use super::*;
@@ -105,11 +106,7 @@ async fn dead_letters_are_parked_in_order_regardless_of_their_queue_sequence_num
         let harness = TestEngine::new();
         let event = |n: u64, sequence| sample("a", &format!("a{n}"), sequence + n).received(n);
         for n in [2, 3, 6] {
-            harness
-                .parking
-                .park(&failed(event(n, 100)), 1)
-                .await
-                .unwrap();
+            park_for_all(&*harness.parking, event(n, 100)).await;
         }
         // Event 3 is already parked.
         for n in [0, 1, 3, 4, 5, 7] {
@@ -164,21 +161,23 @@ async fn an_event_that_is_redelivered_after_an_interrupted_retry_is_unparked_in_
     harness.history = Arc::new(history.clone());
     let event = sample("a", "a0", 0);
     // A failure without a destination is recorded for all destinations.
-    let parked = ParkedEvent {
-        failed: Some(FailureRecord {
-            error: "never acknowledged".into(),
-            ..FailureRecord::default()
-        }),
-        ..failed(event.clone())
+    let failed = FailureRecord {
+        error: "never acknowledged".into(),
+        ..FailureRecord::default()
     };
-    harness.parking.park(&parked, 1).await.unwrap();
-    // The interrupted retry reached the only destination, but did not remove the parked event.
-    let done_destinations = ["orders".to_owned()];
-    harness
-        .parking
-        .progress(event.idempotency_key(), &done_destinations)
+    let parking = &*harness.parking;
+    try_hold(parking, event.clone(), Some(failed), 1)
         .await
         .unwrap();
+    // The worker was killed before it had recorded that step, or deleted the message.
+    let key = event.idempotency_key();
+    parking
+        .progress(key, &["acme/(held)".into()])
+        .await
+        .unwrap();
+    // The interrupted retry reached the only destination, but did not remove the parked event.
+    let key = ReservedKey::HeldProgress(&event.sequence, key).encode();
+    parking.progress(&key, &["orders".into()]).await.unwrap();
 
     harness.queue.send(Event {
         receives: 2,

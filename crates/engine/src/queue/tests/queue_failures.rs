@@ -66,17 +66,18 @@ async fn nothing_is_started_after_an_event_that_could_not_be_acknowledged() {
 #[tokio::test(start_paused = true)]
 async fn a_waiting_event_is_abandoned_when_the_queue_is_unresponsive_for_the_visibility_timeout() {
     let mut harness = TestEngine::with_events(1, 2);
-    (harness.has_backlog, harness.queue.state().latency) = (false, seconds(999));
-    harness.effects.fail("0.0", retry_after(70), 1);
+    harness.queue.state().latency = seconds(999);
+    harness.effects.slow = seconds(70);
     harness
         .run_scenario(async |work| {
             sleep(seconds(90)).await;
             assert_metric(work, "receipts_lost_total 1");
         })
         .await;
-    assert!(
-        harness.effects.delivered_ids().is_empty(),
-        "another worker may have them"
+    assert_eq!(
+        harness.effects.delivered_ids(),
+        ["0.0"],
+        "another worker may have the second"
     );
 }
 

@@ -52,7 +52,7 @@ struct LimitedWorker {
 }
 
 impl LimitedWorker {
-    fn start(has_backlog: bool, interval: Duration) -> Self {
+    fn start(interval: Duration) -> Self {
         let harness = TestEngine::new();
         let destination = |(name, interval): (&str, Duration)| {
             let call = LimitedApplication {
@@ -73,14 +73,13 @@ impl LimitedWorker {
                 ..Backoff::default()
             },
         );
-        let mut work = Processor::new(
+        let work = Processor::new(
             routing,
             Arc::clone(&harness.parking),
             Arc::default(),
             harness.stop.clone(),
             &harness.limits,
         );
-        work.backlog.take_if(|_| !has_backlog);
         let work = Arc::new(work);
         let engine = Engine::new(
             harness.queue.clone(),
@@ -96,8 +95,8 @@ impl LimitedWorker {
     }
 
     /// Starts a worker whose first event, `a0`, has met a limit of 20 seconds.
-    async fn start_rate_limited(has_backlog: bool, prefix: &'static str) -> Self {
-        let worker = Self::start(has_backlog, Duration::ZERO);
+    async fn start_rate_limited(prefix: &'static str) -> Self {
+        let worker = Self::start(Duration::ZERO);
         worker.set_rate_limit(prefix);
         worker.send("a", 0..1).await;
         worker
@@ -158,50 +157,40 @@ impl LimitedWorker {
 
 #[tokio::test(start_paused = true)]
 async fn a_rate_limited_destination_is_reported_and_gets_one_probe_and_then_every_event() {
-    for has_backlog in [false, true] {
-        let worker = LimitedWorker::start_rate_limited(has_backlog, "").await;
-        worker.send("a", 1..20).await;
-        sleep(seconds(15)).await;
-        assert_eq!(worker.request_counts("app"), (0, 2));
-        worker.assert_state("rate-limited", 1);
-        sleep(seconds(3)).await;
-        assert_eq!(worker.request_counts("app"), (20, 2));
-        worker.assert_state("active", 0);
-    }
+    let worker = LimitedWorker::start_rate_limited("").await;
+    worker.send("a", 1..20).await;
+    sleep(seconds(15)).await;
+    assert_eq!(worker.request_counts("app"), (0, 2));
+    worker.assert_state("rate-limited", 1);
+    sleep(seconds(3)).await;
+    assert_eq!(worker.request_counts("app"), (20, 2));
+    worker.assert_state("active", 0);
 }
 
 #[tokio::test(start_paused = true)]
 async fn only_the_rate_limited_key_waits_after_a_successful_probe() {
-    for has_backlog in [false, true] {
-        let worker = LimitedWorker::start_rate_limited(has_backlog, "a0").await;
-        worker.send("a", 1..20).await;
-        assert_eq!(worker.request_counts("app"), (19, 1));
-        sleep(seconds(18)).await;
-        assert_eq!(worker.request_counts("app"), (20, 1));
-    }
+    let worker = LimitedWorker::start_rate_limited("a0").await;
+    worker.send("a", 1..20).await;
+    assert_eq!(worker.request_counts("app"), (19, 1));
+    sleep(seconds(18)).await;
+    assert_eq!(worker.request_counts("app"), (20, 1));
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_rate_limited_tenant_with_many_keys_does_not_block_another_tenant() {
-    for has_backlog in [false, true] {
-        let worker = LimitedWorker::start_rate_limited(has_backlog, "a").await;
-        worker.send("a", 1..35).await;
-        worker.send("b", 35..40).await;
-        assert_eq!(
-            worker.request_counts("app"),
-            (5, 2),
-            "backlog: {has_backlog}"
-        );
-    }
+    let worker = LimitedWorker::start_rate_limited("a").await;
+    worker.send("a", 1..35).await;
+    worker.send("b", 35..40).await;
+    assert_eq!(worker.request_counts("app"), (5, 2));
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_rate_limited_or_low_rate_destination_does_not_delay_another() {
-    let held_worker = LimitedWorker::start_rate_limited(true, "").await;
+    let held_worker = LimitedWorker::start_rate_limited("").await;
     held_worker.send("a", 1..70).await;
     assert_eq!(held_worker.request_counts("other"), (70, 0));
 
-    let paced_worker = LimitedWorker::start(true, seconds(2));
+    let paced_worker = LimitedWorker::start(seconds(2));
     paced_worker.send("a", 0..70).await;
     assert_eq!(paced_worker.request_counts("other"), (70, 0));
     sleep(seconds(57)).await;
@@ -210,50 +199,36 @@ async fn a_rate_limited_or_low_rate_destination_does_not_delay_another() {
 
 #[tokio::test(start_paused = true)]
 async fn rate_limited_attempts_count_for_a_retried_key_so_that_the_retry_ends() {
-    for has_backlog in [false, true] {
-        let worker = LimitedWorker::start(has_backlog, Duration::ZERO);
-        let store = &*worker.rig.parking;
-        let event = sample("a", "a0", 0);
-        let failure_record = parking::FailureRecord::default();
-        crate::processing::parked::park(
-            store,
-            &worker.work.telemetry,
-            &event,
-            failure_record,
-            Vec::new(),
-        )
-        .await
-        .unwrap();
-        worker.set_rate_limit("");
-        run_command(store, CommandKind::Retry, None).await;
-        sleep(seconds(22)).await;
-        assert_eq!(worker.request_counts("app"), (0, 1));
-    }
+    let worker = LimitedWorker::start(Duration::ZERO);
+    let store = &*worker.rig.parking;
+    hookgate_delivery::testing::fill(store, "a", 1).await;
+    worker.set_rate_limit("");
+    run_command(store, CommandKind::Retry, None).await;
+    sleep(seconds(22)).await;
+    assert_eq!(worker.request_counts("app"), (0, 1));
 }
 
 #[tokio::test(start_paused = true)]
 async fn concurrent_rate_limited_requests_leave_the_circuit_closed() {
-    for has_backlog in [false, true] {
-        let worker = LimitedWorker::start(has_backlog, Duration::ZERO);
-        worker.set_rate_limit("a");
-        worker.send("a", 0..35).await;
-        let (_, limited) = worker.request_counts("app");
-        assert!(limited >= 10, "{limited}");
-        assert!(
-            !worker
-                .active_destination("app")
-                .destination
-                .breaker
-                .is_open()
-        );
-        worker.send("b", 35..40).await;
-        assert_eq!(worker.request_counts("app"), (5, limited));
-    }
+    let worker = LimitedWorker::start(Duration::ZERO);
+    worker.set_rate_limit("a");
+    worker.send("a", 0..35).await;
+    let (_, limited) = worker.request_counts("app");
+    assert!(limited >= 10, "{limited}");
+    assert!(
+        !worker
+            .active_destination("app")
+            .destination
+            .breaker
+            .is_open()
+    );
+    worker.send("b", 35..40).await;
+    assert_eq!(worker.request_counts("app"), (5, limited));
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_tenant_drains_its_backlog_behind_several_pages_of_rate_limited_keys() {
-    let worker = LimitedWorker::start_rate_limited(true, "a").await;
+    let worker = LimitedWorker::start_rate_limited("a").await;
     worker.send("a", 1..450).await;
     // While a third tenant has the probe, the events of `b` move to the backlog.
     let app = worker.active_destination("app");
@@ -272,13 +247,13 @@ async fn a_tenant_drains_its_backlog_behind_several_pages_of_rate_limited_keys()
 
 #[tokio::test(start_paused = true)]
 async fn resuming_ends_a_rate_limit_wait_but_closing_the_circuit_does_not() {
-    let worker = LimitedWorker::start_rate_limited(true, "").await;
+    let worker = LimitedWorker::start_rate_limited("").await;
     worker.send("a", 1..10).await;
     worker.set_rate_limit("nothing");
     let app = worker.active_destination("app");
     app.destination.breaker.close_circuit();
     worker.assert_state("rate-limited", 1);
-    let runtime = worker.work.backlog.as_ref().unwrap();
+    let runtime = &worker.work.backlog;
     let pause = (&app.stored_pause, &app.destination.breaker);
     runtime.set_paused("app", false, pause).await.unwrap();
     sleep(seconds(1)).await;
@@ -288,12 +263,10 @@ async fn resuming_ends_a_rate_limit_wait_but_closing_the_circuit_does_not() {
 
 #[tokio::test(start_paused = true)]
 async fn an_event_expires_after_being_rate_limited_for_its_maximum_age() {
-    for has_backlog in [false, true] {
-        let worker = LimitedWorker::start_rate_limited(has_backlog, "").await;
-        for _ in 0..10 {
-            worker.set_rate_limit("");
-            sleep(seconds(10)).await;
-        }
-        assert_metric(&worker.work, "expired_total{destination=\"app\"} 1");
+    let worker = LimitedWorker::start_rate_limited("").await;
+    for _ in 0..10 {
+        worker.set_rate_limit("");
+        sleep(seconds(10)).await;
     }
+    assert_metric(&worker.work, "expired_total{destination=\"app\"} 1");
 }

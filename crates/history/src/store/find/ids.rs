@@ -12,7 +12,7 @@ use std::collections::HashMap;
 
 use percent_encoding::percent_decode_str;
 
-use crate::error::{HistoryError, Result};
+use crate::error::Result;
 use crate::record::tenant_of;
 use crate::store::HistoryStore;
 use crate::store::replays::job::Replay;
@@ -69,10 +69,7 @@ fn jobs_with_new_keys(store: &mut HistoryStore) -> Result<HashMap<String, Vec<Re
     let mut by_tenant = HashMap::<_, Vec<_>>::new();
     let mut before = u64::MAX;
     loop {
-        let jobs = match store.replays_before(before, JOBS_PER_QUERY) {
-            Err(HistoryError::NotUpgraded) => Vec::new(),
-            jobs => jobs?,
-        };
+        let jobs = store.replays_before(before, JOBS_PER_QUERY)?;
         let Some(last) = jobs.last() else {
             return Ok(by_tenant);
         };

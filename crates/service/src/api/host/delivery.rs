@@ -14,7 +14,6 @@ use hookgate_control::{
 };
 use hookgate_delivery::clock::wall_ms;
 use hookgate_delivery::parking::ParkingError;
-use hookgate_delivery::parking::backlog::settings::BacklogSettings;
 use hookgate_delivery::parking::command::rerouting::TenantRules;
 use hookgate_delivery::parking::command::{Command, CommandKind, SkipUnit};
 use hookgate_message::tenant_version;
@@ -192,14 +191,6 @@ impl DeliveryHost for TenantHost {
         let api = context.active.loaded.settings.api.as_ref();
         api.map(hookgate_settings::api::ApiSettings::shown_limits)
             .unwrap_or_default()
-    }
-
-    async fn is_backlog_off(&self) -> bool {
-        let Ok(store) = self.parking().map(|parking| parking.store()) else {
-            return false;
-        };
-        let settings = BacklogSettings::read(&*store).await;
-        settings.is_ok_and(|settings| !settings.is_enabled)
     }
 
     fn queue(&self) -> QueueStatus {

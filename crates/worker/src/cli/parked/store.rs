@@ -8,8 +8,8 @@ use hookgate_delivery::parking::command::{
     Audit, Command, DetailedReport, RelatedStores, SkipUnit, scope_of,
 };
 use hookgate_delivery::parking::{Parking as _, ParkingError};
+use hookgate_migrate::parking::old_keys;
 use hookgate_parking::any::{AnyParking, ParkingSettings};
-use hookgate_parking::file::FileParking;
 use http::{Method, StatusCode};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -37,7 +37,7 @@ impl ParkingAccess {
                 if !writes {
                     hide_panics_of_redb();
                 }
-                FileParking::open_for_command(directory, writes).map(AnyParking::File)
+                Box::pin(old_keys::open_file_for_command(directory, writes)).await
             }
             remote => AnyParking::open(remote, proxy).await,
         };
@@ -64,6 +64,7 @@ impl ParkingAccess {
     ) -> Result<DetailedReport, CommandError> {
         match self {
             Self::Store(parking) => {
+                (old_keys::expect_no_old_keys(parking).await).map_err(command_failure)?;
                 let scope = scope_of(destination);
                 let page = Box::pin(command.page_in(parking, scope, unit, related, wall_ms()));
                 page.await.map_err(command_failure)

@@ -1,6 +1,7 @@
 //! The gateway's access to the identity of the parking store.
 
 use hookgate_delivery::parking::ParkingError;
+use hookgate_migrate::parking::old_keys;
 use hookgate_net::proxy::Proxy;
 use hookgate_parking::any::{AnyParking, ParkingSettings};
 use hookgate_parking::identity::CONTROL_SETTING;
@@ -40,7 +41,7 @@ impl ParkingHandle {
     pub async fn last_sequence(&self) -> Result<Option<u128>, ParkingError> {
         let position = match self.parking.last_position().await {
             Err(error) if error.is_missing_store() => None,
-            position => position?,
+            position => position?.max(old_keys::last_position(&self.parking).await?),
         };
         // A position in the provider's order does not begin with a digit.
         Ok(position.map(|position| {
@@ -51,8 +52,8 @@ impl ParkingHandle {
 
     /// Returns the recorded id of the control store. Fails if the table or schema does not exist.
     pub async fn control_id(&self) -> Result<Option<String>, ParkingError> {
-        let settings = self.parking.backlog_store().overview().await?.settings;
-        Ok(settings.and_then(|mut settings| settings.remove(CONTROL_SETTING)))
+        let mut settings = self.parking.backlog_store().overview().await?.settings;
+        Ok(settings.remove(CONTROL_SETTING))
     }
 
     /// Replaces the recorded id of the control store.

@@ -50,8 +50,7 @@ pub(super) fn read_tenant(client: &ApiClient, name: &str) -> Result<Value, Admin
         .filter_map(|field| Some((field.clone(), current_tenant.get(field)?.clone())))
         .collect();
     for table in SETTINGS_TABLES {
-        // Release 0.3.0 has no routing settings.
-        let body = find(client, &format!("{path}/{table}"))?;
+        let body = client.get(&format!("{path}/{table}"))?;
         if file::entries(&body["settings"]).next().is_some() {
             tenant[table] = body["settings"].clone();
         }
@@ -63,11 +62,7 @@ pub(super) fn read_tenant(client: &ApiClient, name: &str) -> Result<Value, Admin
             tenant[collection][object_name] = item["settings"].clone();
         }
     }
-    let accounts_page = match client.list(&format!("{path}/{ACCOUNTS_TABLE}"), None) {
-        // Release 0.3.0 has no accounts.
-        Err(AdminClientError::Api(status, _)) if status == StatusCode::NOT_FOUND => Value::Null,
-        other => other?,
-    };
+    let accounts_page = client.list(&format!("{path}/{ACCOUNTS_TABLE}"), None)?;
     for item in accounts_page["items"].as_array().into_iter().flatten() {
         match &mut tenant[ACCOUNTS_TABLE][item["source"].as_str().unwrap_or_default()] {
             Value::Array(accounts) => accounts.push(item["account"].clone()),

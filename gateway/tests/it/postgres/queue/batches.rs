@@ -1,9 +1,7 @@
-//! Receives and updates that concern many messages at once, and the migration that made them faster.
+//! Receives and updates that concern many messages at once.
 
 use futures_util::future::join_all;
 use hookgate_backends::postgres::Postgres;
-use hookgate_postgres::DatabaseSettings;
-use hookgate_postgres::testing::create_schema;
 
 use super::*;
 
@@ -112,28 +110,4 @@ async fn contents_that_need_several_statements_arrive_with_their_own_messages() 
     }
     let pulled = receive(&fixture.broker(QueueId::Events), 64).await;
     assert!(pulled.iter().map(|pulled| &pulled.event.body).eq(&bodies));
-}
-
-#[tokio::test]
-async fn the_queue_works_at_schema_version_6_and_keeps_its_leases_through_the_migration() {
-    let sql = Postgres::shared().database().await.unwrap();
-    create_schema(&sql, 6).await;
-    let queue = bench::open(&sql.url, QueuePolicy::default()).queue;
-    let broker = PostgresBroker::new(
-        std::sync::Arc::clone(&queue),
-        QueueId::Events,
-        VISIBILITY_TIMEOUT,
-    );
-    send(&queue, "t.a", &["1", "2", "3"]).await;
-    let leased_messages = receive(&broker, 2).await;
-    assert_eq!(summary(&leased_messages), ["1:1", "2:1"]);
-    assert_eq!(broker.max_batch_size(), 10);
-    broker.delete(&leased_messages[0].receipt).await.unwrap();
-
-    let settings = DatabaseSettings::from_url(&sql.url).unwrap();
-    assert_eq!(settings.migrate().await.unwrap().from, 6);
-    assert!(receive(&broker, 10).await.is_empty());
-    broker.delete(&leased_messages[1].receipt).await.unwrap();
-    assert_eq!(summary(&receive(&broker, 10).await), ["3:1"]);
-    assert_eq!(broker.max_batch_size(), 64);
 }

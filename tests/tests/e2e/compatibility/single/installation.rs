@@ -16,6 +16,7 @@ use tempfile::TempDir;
 use tokio::process::Command;
 
 use crate::compatibility::deployment::{ORDERS_SECRET, SECRETS, Stores, release_directory};
+use crate::compatibility::kills;
 use crate::compatibility::remote_store::RemoteStore;
 use crate::setup;
 
@@ -101,8 +102,12 @@ impl Installation {
             assert!(report.contains("No damage was found"), "{report}");
         }
         installation.remote.load(&installation.fixtures).await;
-        if matches!(store, Stores::Postgres | Stores::Fleet) {
-            installation.run("migrate").await;
+        if store == Stores::Aws {
+            // `dev create-tables` has migrated the empty table.
+            installation.remote.remove_parking_setting("format").await;
+        }
+        if !matches!(store, Stores::File | Stores::Redis) {
+            kills::migrate_with_kills(|| installation.command("migrate")).await;
         }
         installation
     }
@@ -139,6 +144,26 @@ impl Installation {
     pub async fn start(&mut self, arguments: &str) {
         let started = Gateway::spawn(self.command(arguments), self.path()).await;
         self.gateway = Some(started.unwrap());
+    }
+
+    /// Starts a gateway, which is killed after each step of a local store until none is left. Returns the number of kills.
+    pub async fn start_with_kills(&mut self) -> usize {
+        for kills in 0..20 {
+            let mut command = self.command("serve --role gateway");
+            command.env("FAILPOINTS", format!("{}=return", kills::AFTER_STEP));
+            if let Ok(gateway) = Gateway::spawn(command, self.path()).await {
+                self.gateway = Some(gateway);
+                return kills;
+            }
+        }
+        panic!("the gateway does not start");
+    }
+
+    /// Kills a worker after each step of its parking store, if that is a file.
+    pub async fn migrate_parking_file(&self) {
+        if matches!(self.stores, Stores::File | Stores::Redis) {
+            kills::kill_worker(|| self.command("serve")).await;
+        }
     }
 
     pub async fn kill(&mut self) {

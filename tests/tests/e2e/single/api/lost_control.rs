@@ -12,7 +12,9 @@ async fn follow_runbook(site: &SingleSite, database: &Sql, words: &str) {
     let (_, rest) = RUNBOOK
         .split_once("\n## The control store is lost\n")
         .unwrap();
-    let commands = setup::code_blocks(rest.split("\n## ").next().unwrap(), "sh").concat();
+    let commands = setup::code_blocks(rest.split("\n## ").next().unwrap(), "sh")
+        .concat()
+        .replace("\\\n", "");
     assert_eq!(commands.lines().count(), 4, "each command needs a test");
     let command = commands.lines().find(|line| line.contains(words)).unwrap();
     let programs = [
@@ -158,7 +160,7 @@ async fn a_fleet_keeps_its_tenants_until_the_store_is_restored_or_given_up() {
     gateway
         .until_page("/readyz", "the control store is empty")
         .await;
-    follow_runbook(&site, &database, "--clean").await;
+    follow_runbook(&site, &database, "DROP SCHEMA").await;
     until_recovered(&gateway).await;
     until_recovered(&new).await;
     send(&new, "acme", "b1").await;

@@ -530,9 +530,7 @@ async fn a_tenant_token_can_retry_but_not_remove_events_held_while_the_tenant_wa
         .expect("DELETE tenants/acme/routes/all", json!({}), 204)
         .await;
     client.set_state("acme", "active").await;
-    tenant
-        .until_listed("parked", "/events/0/destination", &["acme/(held)"])
-        .await;
+    tenant.until_listed("parked", "/events/0/id", &["a1"]).await;
 
     for action in ["skip", "drop"] {
         let removed = tenant
@@ -540,11 +538,12 @@ async fn a_tenant_token_can_retry_but_not_remove_events_held_while_the_tenant_wa
             .await;
         assert_eq!(removed["items"], json!([]));
     }
+    let retried = tenant
+        .post("parked", json!({ "action": "retry", "filter": {} }), 200)
+        .await;
+    assert_eq!(retried["items"][0]["count"], 1);
     client
         .create("acme/routes/all", json!({ "to": ["app"] }))
-        .await;
-    tenant
-        .post("parked", json!({ "action": "retry", "filter": {} }), 200)
         .await;
     application.assert_receives(&["acme a1"]).await;
 }

@@ -295,8 +295,8 @@ async fn each_loss_of_a_history_schema_is_reported() {
         .await;
     installation.dump("hookgate_history").await;
     for fault in [
-        "UPDATE hookgate_history.schema_versions SET version = -1 WHERE version < 0",
-        "DELETE FROM hookgate_history.schema_versions WHERE version < 0",
+        "UPDATE hookgate_history.owners SET marker = -1",
+        "DELETE FROM hookgate_history.owners",
         "DROP SCHEMA hookgate_history CASCADE",
     ] {
         gateway.kill().await.unwrap();

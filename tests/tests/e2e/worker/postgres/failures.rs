@@ -43,7 +43,7 @@ impl Shop {
 #[tokio::test]
 async fn events_wait_while_the_schema_is_too_old_or_too_new() {
     let shop = Shop::unmigrated(Postgres::shared(), QueueSite::start("").await).await;
-    let old_schema_message = "the schema `hookgate` is at version 0, and this worker needs 1";
+    let old_schema_message = "the schema `hookgate` is at version 0, and this release needs 8";
     shop.assert_check_fails("hint: run `hookgate migrate`")
         .await;
     shop.expect_to_wait(old_schema_message)

@@ -55,7 +55,7 @@ async fn unordered_events_are_applied_in_the_providers_order() {
     let misordered_query = "SELECT count(*) FILTER (WHERE (context->>'sequence')::int <> place) FROM (
         SELECT context, row_number() OVER (PARTITION BY key ORDER BY position) place FROM hookgate.webhook_events) events";
     assert_eq!(shop.sql.query(misordered_query).await, "0");
-    shop.until_query("SELECT count(*) FROM hookgate.parked_keys", "0")
+    shop.until_query("SELECT count(*) FROM hookgate.backlog_keys", "0")
         .await;
 }
 

@@ -345,14 +345,14 @@ async fn a_relay_waits_for_its_schema_and_each_command_rejects_the_others_file()
         .await;
     assert!(shop.check().await.contains("hint: run `hookgate migrate`"));
     let relay = shop.relay(&[]).await;
-    shop.until_logged("is at version 1, and this worker needs 2")
+    shop.until_logged("is at version 1, and this release needs 8")
         .await;
     assert_eq!(
         relay.admin_page("/readyz").await,
         "the database is not responding\n"
     );
     shop.sql
-        .query("INSERT INTO hookgate.schema_versions VALUES (2, 1)")
+        .query("INSERT INTO hookgate.schema_versions VALUES (8, 1)")
         .await;
     shop.until_query(COUNT_OUTBOX_ROWS, "0").await;
     assert_eq!(relay.admin_page("/readyz").await, "ready\n");

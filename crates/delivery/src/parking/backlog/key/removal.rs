@@ -7,7 +7,7 @@ use crate::log_target;
 use crate::parking::ParkingError;
 use crate::parking::backlog::record::{BacklogState, KeyRecord, PlacedEntry, RetryRate};
 use crate::parking::backlog::store::{KeyChange, after_position};
-use crate::parking::backlog::usage::stored_bytes;
+use crate::parking::usage::stored_bytes;
 
 /// The maximum number of entries that one write removes. A DynamoDB transaction has at most 100 items, and an entry at
 /// most four.

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::KeyBacklog;
 use crate::clock::{milliseconds, wall_ms};
-use crate::parking::backlog::mixed_fleet::CopiedRange;
+use crate::parking::backlog::copied_range::CopiedRange;
 use crate::parking::backlog::record::{BacklogState, KeyRecord};
 use crate::parking::backlog::route_check::{ReviewResult, ReviewTicket, SourceRoutes};
 use crate::parking::{ParkingError, lease_duration};
@@ -50,6 +50,21 @@ impl KeyBacklog {
         self.update(resume).await.map(drop)
     }
 
+    /// Lets a key that is parked in the held backlog continue, if `may_continue` holds for its current record. The failure stays,
+    /// and shows that the first entry has had its turn to park the key.
+    pub async fn resume_held(
+        &mut self,
+        may_continue: impl Fn(&KeyRecord) -> bool,
+    ) -> Result<(), ParkingError> {
+        let resume = |_: &Self, record: &mut KeyRecord| {
+            if may_continue(record) {
+                record.state = BacklogState::Waiting;
+                (record.due, record.parked_at) = (wall_ms(), wall_ms());
+            }
+        };
+        self.update(resume).await.map(drop)
+    }
+
     /// Delays a key without leasing it, because a lease would obstruct the handover for which it waits.
     pub async fn postpone(&mut self, delay: Duration) -> Result<(), ParkingError> {
         self.update(|_, record| record.due = record.due.max(wall_ms() + milliseconds(delay)))
@@ -76,7 +91,7 @@ impl KeyBacklog {
     ) -> Result<(), ParkingError> {
         let end = |key: &Self, record: &mut KeyRecord| {
             if copied.is_some() && !record.check.has_insertion_since(ticket) {
-                record.set_copied_range(copied);
+                record.copied = copied.cloned();
             }
             record
                 .check

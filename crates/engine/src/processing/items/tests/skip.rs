@@ -2,13 +2,13 @@
 
 use hookgate_delivery::parking::KeyState;
 use hookgate_delivery::parking::backlog::Backlog;
-use hookgate_delivery::parking::backlog::key::{AddReason, NewEntry};
+use hookgate_delivery::parking::backlog::key::{AddReason, NewEntry, Release};
 use hookgate_delivery::parking::backlog::parked::ParkedScope;
 use hookgate_delivery::parking::backlog::record::{BacklogId, EntryRoute};
 use hookgate_delivery::parking::command::{DetailedReport, RelatedStores, SkipUnit};
+use hookgate_delivery::testing::try_hold;
 
 use super::*;
-use crate::processing::parked::park;
 
 const REJECTION: &str = "reject: 422";
 
@@ -22,26 +22,22 @@ fn failure(destination: &str, error: &str) -> FailureRecord {
 
 pub(super) async fn park_for_all(work: &TestProcessor, error: &str) {
     let failed = failure("app", error);
-    if let Some(mut parked) = work.parking.events("a", None, 1).await.unwrap().pop() {
-        parked.failed = Some(failed);
-        work.parking.fail_again(&parked).await.unwrap();
-    } else {
-        park(
-            &*work.parking,
-            &work.telemetry,
-            &event(),
-            failed,
-            Vec::new(),
-        )
+    let parking = &*work.parking;
+    let Some(record) = parking.backlog().records("a").await.unwrap().pop() else {
+        return try_hold(parking, event(), Some(failed), 1).await.unwrap();
+    };
+    let (position, state) = (record.first.clone(), record.state);
+    let mut key = Backlog::new(parking.backlog()).key(record.id.clone(), Some(record));
+    key.lease(&position, state).await.unwrap();
+    key.release(&position, &Release::Parked(failed))
         .await
         .unwrap();
-    }
 }
 
 async fn park_at(work: &TestProcessor, destination: &str, failed: FailureRecord) {
     let mut new_entry =
         NewEntry::sample(event(), 1, EntryRoute::default(), AddReason::Failed(failed));
-    let backlog = Backlog::new(work.parking.backlog().unwrap().0);
+    let backlog = Backlog::new(work.parking.backlog());
     let mut key = backlog.key(BacklogId::new("a", destination), None);
     key.add(&mut new_entry, None).await.unwrap();
 }
@@ -191,7 +187,7 @@ async fn skip_removes_at_each_destination_only_the_part_that_failed_there() {
         audited_removals(&work).await,
         ["e (item 1 of 3 at app)", "e (item 2 of 3 at lines)", "e"]
     );
-    let store = work.parking.backlog().unwrap().0;
+    let store = work.parking.backlog();
     let records = store.records("a").await.unwrap().into_iter();
     let remaining_destinations: Vec<_> = records.map(|record| record.id.destination).collect();
     assert_eq!(remaining_destinations, ["app", "copy", "lines"]);

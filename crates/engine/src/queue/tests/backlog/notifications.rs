@@ -15,7 +15,7 @@ async fn a_notification_about_a_paused_tenant_reaches_the_operator_while_its_eve
         (work.routing.refresh).get_or_init(|| Box::new(|_| Box::pin(async { true })));
         work.replace_tenant("acme", Some(empty_tenant(1, TenantMode::Hold)));
         fleet.send("acme", "e", "e0");
-        let store = &*work.backlog.as_ref().unwrap().backlog.store;
+        let store = &*work.backlog.backlog.store;
         assert!(report_source(store, "acme", "orders", true).await.unwrap());
         sleep(seconds(5)).await;
         assert_eq!(fleet.delivered_ids("pager").len(), 1);

@@ -1,7 +1,7 @@
 //! Tests how the entries of a backlog follow changes of the routes.
 
+mod owed;
 mod upgrade;
-mod without_backlog;
 
 use hookgate_delivery::parking::backlog::record::BacklogState;
 use hookgate_template::Input;
@@ -54,7 +54,7 @@ async fn change_routes_during_an_outage(changes: &[(Duration, &str)]) {
                 .values()
                 .for_each(Effects::clear_failures);
             sleep(seconds(90)).await;
-            let store = &work.backlog.as_ref().unwrap().backlog.store;
+            let store = &work.backlog.backlog.store;
             assert_eq!(
                 store.overview().await.unwrap().totals.values().sum::<u64>(),
                 0,
@@ -268,7 +268,7 @@ async fn a_retry_ends_if_the_new_routes_filter_excludes_the_event() {
             sleep(seconds(10)).await;
             run_command(&*fleet.rig.parking, CommandKind::Retry, None).await;
             sleep(seconds(30)).await;
-            let store = &work.backlog.as_ref().unwrap().backlog.store;
+            let store = &work.backlog.backlog.store;
             let records = store.records("e").await.unwrap();
             let states: Vec<_> = records.iter().map(|record| record.state).collect();
             assert_eq!(states, [BacklogState::Parked]);

@@ -116,19 +116,19 @@ async fn many_destinations_do_not_multiply_a_tenants_slots() {
 
 #[tokio::test(start_paused = true)]
 async fn a_tenant_with_stuck_messages_leaves_the_reserved_capacity_to_other_tenants() {
-    let mut fleet = fleet(1, UNRESPONSIVE_LATENCY);
-    fleet.rig.has_backlog = false;
+    let fleet = fleet(1, UNRESPONSIVE_LATENCY);
     fleet.rig.queue.state().can_skip_tenants = true;
     for id in numbered_ids("e", 150) {
         fleet.send("wide", &id, &id);
     }
-    for id in numbered_ids("q", 30) {
+    for id in numbered_ids("q", 3) {
         fleet.send("quiet", "q", &id);
     }
     fleet
         .run_scenario(async |_| {
-            sleep(ms(200)).await;
-            assert_eq!(fleet.delivered_ids("quiet/app"), numbered_ids("q", 30));
+            // The stuck messages have yet to move to the backlog.
+            sleep(ms(15)).await;
+            assert_eq!(fleet.delivered_ids("quiet/app"), numbered_ids("q", 3));
             assert_eq!(fleet.rig.queue.state().in_flight.len(), 100);
         })
         .await;
@@ -149,7 +149,7 @@ async fn held_and_parked_events_wait_in_order_for_disk_space_for_all_their_copie
         fleet.first_routes = Some(Vec::new());
         let has_space = Arc::new(AtomicBool::new(false));
         let scenario = async |work: &Processor<Effects, FileParking>| {
-            let space = &work.backlog.as_ref().unwrap().space;
+            let space = &work.backlog.space;
             space.get_or_init(|| space_check(Arc::clone(&has_space)));
             if is_held {
                 work.routing

@@ -9,11 +9,10 @@ fn routes_for_type(kind: &str) -> Vec<Route> {
     }]
 }
 
-fn fleet(routes: Vec<Route>, has_backlog: bool) -> Fleet {
+fn fleet(routes: Vec<Route>) -> Fleet {
     let mut fleet = Fleet::new([("a", ms(1))]);
     fleet.unmatched = Unmatched::Skip;
     fleet.first_routes = Some(routes);
-    fleet.rig.has_backlog = has_backlog;
     fleet.send("acme", "e", "e0");
     fleet
 }
@@ -32,44 +31,120 @@ async fn an_event_is_skipped_only_if_its_source_has_a_route() {
         (vec![other_source], 1),
         (Vec::new(), 1),
     ] {
-        let fleet = fleet(routes.clone(), true);
+        let fleet = fleet(routes.clone());
         fleet.run_scenario(async |_| sleep(seconds(1)).await).await;
         assert!(fleet.rig.queue.is_empty() && fleet.delivered_ids("a").is_empty());
         assert_eq!(fleet.rig.parked_totals().await.events, parked, "{routes:?}");
     }
 }
 
+/// Sends an event of the key `e` with the type `hmac.KIND`, which is also its id.
+fn send_typed(fleet: &Fleet, kind: &str, sequence: u64) {
+    let event = sample("e", kind, sequence).with("hmac.paid", &format!("hmac.{kind}"));
+    fleet.rig.queue.send(event);
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_unrouted_key_continues_in_order_until_an_event_would_be_skipped() {
+    let fleet = fleet(Vec::new());
+    for (kind, sequence) in [("sent", 101), ("ping", 102), ("last", 103)] {
+        send_typed(&fleet, kind, sequence);
+    }
+    let parking = &*fleet.rig.parking;
+    let scenario = async |work: &Processor<_, _>| {
+        let mut routes = Vec::new();
+        for (kind, delivered, parked) in [
+            ("hmac.sent", "", 4),
+            ("hmac.last", "", 4),
+            ("hmac.paid", "e0 sent", 2),
+        ] {
+            sleep(seconds(5)).await;
+            routes.extend(routes_for_type(kind));
+            fleet.reload(work, routes.clone());
+            sleep(seconds(30)).await;
+            assert_eq!(fleet.delivered_ids("a").join(" "), delivered, "{kind}");
+            assert_eq!(fleet.rig.parked_totals().await.events, parked, "{kind}");
+        }
+        let row = run_command(parking, CommandKind::List, None)
+            .await
+            .keys
+            .remove(0);
+        assert_eq!(
+            (&*row.first, row.destination.as_deref()),
+            ("ping", Some(""))
+        );
+        assert!(row.parked_at.is_empty() && row.error.unwrap().ends_with("to skip them"));
+        run_command(parking, CommandKind::Retry, None).await;
+        sleep(seconds(10)).await;
+    };
+    fleet.run_scenario(scenario).await;
+    assert_eq!(fleet.delivered_ids("a"), ["e0", "sent", "last"]);
+    assert_eq!(fleet.rig.parked_totals().await.events, 0);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_key_that_an_unreadable_message_has_parked_waits_for_an_operator() {
+    let fleet = fleet(routes_for_type("*"));
+    let unreadable = sample("e", "foreign", 101).with("\"v\":1", "\"v\":\"none\"");
+    fleet.rig.queue.send(unreadable);
+    send_typed(&fleet, "sent", 102);
+    let scenario = async |work: &Processor<_, _>| {
+        sleep(seconds(5)).await;
+        fleet.reload(work, routes_for_type("hmac.*"));
+        sleep(seconds(30)).await;
+        assert_eq!(fleet.rig.parked_totals().await.events, 2);
+        run_command(&*fleet.rig.parking, CommandKind::Skip, None).await;
+        sleep(seconds(10)).await;
+    };
+    fleet.run_scenario(scenario).await;
+    assert_eq!(fleet.delivered_ids("a"), ["e0", "sent"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_foreign_message_is_parked_although_another_key_has_its_deduplication_id() {
+    let fleet = fleet(routes_for_type("*"));
+    let foreign = |key| {
+        let mut message = sample(key, "same", 0).message;
+        (message.deduplication_id, message.attributes) = ("same".into(), Vec::new());
+        Event::new(message, String::new(), "7", 1)
+    };
+    // The first one has been parked, and its message has yet to be deleted.
+    let parking = &*fleet.rig.parking;
+    let progress = ["/(held)".to_owned()];
+    (parking
+        .progress(foreign("f").idempotency_key(), &progress)
+        .await)
+        .unwrap();
+    fleet.rig.queue.send(foreign("g"));
+    fleet.run_scenario(async |_| sleep(seconds(5)).await).await;
+    assert!(parking.key("g").await.unwrap().is_some());
+}
+
 #[tokio::test(start_paused = true)]
 async fn an_undelivered_event_survives_a_narrowed_route_and_retries() {
-    for has_backlog in [true, false] {
-        for failure in [
-            Failure::unavailable("down"),
-            Failure::Permanent("no".into()),
-        ] {
-            let fleet = fleet(routes_for_type("*"), has_backlog);
-            fleet.destinations["a"].fail("e0", failure.clone(), u32::MAX);
-            let scenario = async |work: &Processor<_, _>| {
-                for kind in ["hmac.sent", "hmac.sent", "*"] {
-                    sleep(seconds(10)).await;
-                    fleet.reload(work, routes_for_type(kind));
-                    run_command(&*fleet.rig.parking, CommandKind::Retry, None).await;
-                }
-                fleet.destinations["a"].clear_failures();
-                sleep(seconds(120)).await;
-            };
-            fleet.run_scenario(scenario).await;
-            assert_eq!(
-                fleet.delivered_ids("a"),
-                ["e0"],
-                "{has_backlog} {failure:?}"
-            );
-        }
+    for failure in [
+        Failure::unavailable("down"),
+        Failure::Permanent("no".into()),
+    ] {
+        let fleet = fleet(routes_for_type("*"));
+        fleet.destinations["a"].fail("e0", failure.clone(), u32::MAX);
+        let scenario = async |work: &Processor<_, _>| {
+            for kind in ["hmac.sent", "hmac.sent", "*"] {
+                sleep(seconds(10)).await;
+                fleet.reload(work, routes_for_type(kind));
+                run_command(&*fleet.rig.parking, CommandKind::Retry, None).await;
+            }
+            fleet.destinations["a"].clear_failures();
+            sleep(seconds(120)).await;
+        };
+        fleet.run_scenario(scenario).await;
+        assert_eq!(fleet.delivered_ids("a"), ["e0"], "{failure:?}");
     }
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_redelivered_event_that_has_reached_a_destination_is_not_skipped() {
-    let fleet = fleet(routes_for_type("hmac.sent"), true);
+    let fleet = fleet(routes_for_type("hmac.sent"));
     let key = fleet.rig.queue.state().waiting[0]
         .idempotency_key()
         .to_owned();
@@ -84,22 +159,21 @@ async fn a_redelivered_event_that_has_reached_a_destination_is_not_skipped() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_event_that_waited_in_the_queue_outlasts_a_restart_with_a_narrowed_route() {
-    let mut fleet = fleet(routes_for_type("*"), false);
+async fn a_waiting_event_outlasts_a_restart_with_a_narrowed_route() {
+    let mut fleet = fleet(routes_for_type("*"));
     fleet.fail("a", &["e0"]);
     fleet.run_scenario(async |_| sleep(seconds(5)).await).await;
     fleet.destinations["a"].clear_failures();
-    fleet.rig.queue.state().waiting[0].receives = 2;
     fleet.rig.stop = CancellationToken::new();
     fleet.first_routes = Some(routes_for_type("hmac.sent"));
-    fleet.run_scenario(async |_| sleep(seconds(5)).await).await;
+    fleet.run_scenario(async |_| sleep(seconds(60)).await).await;
     assert_eq!(fleet.delivered_ids("a"), ["e0"]);
 }
 
 #[tokio::test(start_paused = true)]
 async fn without_the_control_store_an_event_is_skipped_only_by_the_settings_it_arrived_under() {
     for (known_version, is_skipped) in [(None, false), (Some(4), false), (Some(5), true)] {
-        let fleet = fleet(routes_for_type("hmac.sent"), true);
+        let fleet = fleet(routes_for_type("hmac.sent"));
         let event = fleet.rig.queue.state().waiting.remove(0);
         let scenario = async |work: &Processor<_, _>| {
             if let Some(version) = known_version {

@@ -1,10 +1,10 @@
 //! Reads from the backlog's records why an event waits, and when the next attempt is due.
 
 use hookgate_control::{Timestamp, Wait, WaitReason, WaitingEvent};
+use hookgate_delivery::parking::ParkingError;
 use hookgate_delivery::parking::backlog::record::{BacklogId, BacklogState, KeyRecord};
 use hookgate_delivery::parking::backlog::settings::BacklogSettings;
 use hookgate_delivery::parking::backlog::store::BacklogStore;
-use hookgate_delivery::parking::{KeyState, ParkingError};
 use hookgate_history::held_backlog;
 
 fn is_leased(record: &KeyRecord, now: u64) -> bool {
@@ -50,20 +50,6 @@ fn reason_in_backlog(
     }
 }
 
-/// Returns why an event waits that is in no backlog.
-async fn reason_outside_backlog(
-    store: &dyn BacklogStore,
-    event: &WaitingEvent,
-    pause: Option<WaitReason>,
-) -> Result<WaitReason, ParkingError> {
-    let parked_for_all = store.key_for_all(&event.group).await?;
-    Ok(match parked_for_all.map(|key| key.state) {
-        Some(KeyState::Parked) => WaitReason::BehindParked,
-        Some(KeyState::Retry) => pause.unwrap_or(WaitReason::BehindEarlier),
-        None => pause.unwrap_or(WaitReason::Queued),
-    })
-}
-
 pub(super) async fn wait_reasons(
     store: &dyn BacklogStore,
     event: &WaitingEvent,
@@ -71,11 +57,7 @@ pub(super) async fn wait_reasons(
 ) -> Result<Vec<Wait>, ParkingError> {
     let settings = BacklogSettings::read(store).await?;
     let is_paused = |name: &str| settings.pause(name).since.is_some();
-    let records = if settings.is_supported {
-        store.records(&event.group).await?
-    } else {
-        Vec::new()
-    };
+    let records = store.records(&event.group).await?;
     let mut waits = Vec::new();
     for destination in &event.destinations {
         let name = destination.as_deref();
@@ -95,7 +77,12 @@ pub(super) async fn wait_reasons(
                 .is_some_and(|first| first.entry.event.idempotency_key() == event.idempotency_key);
             reason_in_backlog(record, is_first, pause, now)
         } else {
-            Some(reason_outside_backlog(store, event, pause).await?)
+            let held = records.iter().find(|record| record.is_held());
+            Some(match held.map(|record| record.state) {
+                Some(BacklogState::Parked) => WaitReason::BehindParked,
+                Some(_) => pause.unwrap_or(WaitReason::BehindEarlier),
+                None => pause.unwrap_or(WaitReason::Queued),
+            })
         };
         waits.extend(reason.map(|reason| {
             Wait {

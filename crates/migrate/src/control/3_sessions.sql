@@ -1,4 +1,4 @@
--- Version 3 adds the console's sessions and the portal's links. Releases that support only earlier versions ignore them.
+-- Version 3 adds the console's sessions and the portal's links.
 INSERT INTO {schema_versions} VALUES (3, 1);
 
 -- A session or a link is valid while it has a row. Its other fields are in the encrypted value that the browser holds.

@@ -1,5 +1,4 @@
--- Version 4 adds the store's identity. Releases that support only earlier versions ignore it. A new table would make
--- `pg_restore --clean` of an earlier dump fail.
+-- Version 4 adds the store's identity.
 INSERT INTO {schema_versions} VALUES (4, 1);
 
 -- A snapshot has the id of its store.

@@ -1,4 +1,4 @@
--- Version 2 adds the uploaded plugins. Releases that support only version 1 ignore them.
+-- Version 2 adds the uploaded plugins.
 INSERT INTO {schema_versions} VALUES (2, 1);
 
 -- This number changes whenever a plugin does.
