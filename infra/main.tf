@@ -254,6 +254,7 @@ module "service" {
   log_group_names            = local.log_group_names
   log_retention_days         = var.log_retention_days
   kms_key_arn                = local.kms_key_arn
+  after                      = one(module.migration[*].completed)
   tags                       = var.tags
 }
 
@@ -338,6 +339,7 @@ module "worker" {
   log_retention_days   = var.log_retention_days
   alarm_actions        = var.alarm_actions
   thresholds           = module.inputs.worker.thresholds
+  after                = one(module.migration[*].completed)
   tags                 = var.tags
 
   tenant_backlogs_threshold = module.inputs.worker.tenant_backlogs_threshold

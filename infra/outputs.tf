@@ -133,8 +133,13 @@ output "worker_security_group_id" {
 }
 
 output "migrate_tasks" {
-  description = "Inputs for `aws ecs run-task --cli-input-json` that run `hookgate migrate`, keyed by `worker` and, with a relay, `relay`. The worker's task also turns the backlog on."
+  description = "Inputs for `aws ecs run-task --cli-input-json` that run `hookgate migrate`, keyed by `worker` and, with a relay, `relay`. The worker's task also migrates the parking table, the history and the control store."
   value       = merge({}, module.worker[*].migrate_tasks...)
+}
+
+output "migration_arn" {
+  description = "The state machine that stops the workers and runs `hookgate migrate`, or null without `worker` and `history`."
+  value       = one(module.migration[*].state_machine_arn)
 }
 
 output "relay_configuration" {

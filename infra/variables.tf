@@ -139,6 +139,18 @@ variable "store" {
   }
 }
 
+variable "migrate" {
+  description = "Whether an apply that changes an image, `worker.table_name` or the names in `worker.databases` first stops the workers and runs `hookgate migrate`. Without it, migrate before you deploy a new release."
+  type        = bool
+  default     = true
+}
+
+variable "migration_name" {
+  description = "Prefix of the names of the migration's resources. Default: `NAME-db`."
+  type        = string
+  default     = null
+}
+
 variable "claims_table_name" {
   description = "Name of the claim table. Default: `NAME-claims`. Set it after a restore, because a restored table has a new name."
   type        = string
@@ -181,7 +193,7 @@ variable "separate_queues" {
 }
 
 variable "retention_seconds" {
-  description = "How long the queue retains a message that has not been consumed. The default is 14 days, the maximum of SQS. While the worker's backlog is off, it should be longer than `worker.retry.max_age` (3 days by default)."
+  description = "How long the queue retains a message that has not been consumed. The default is 14 days, the maximum of SQS."
   type        = number
   default     = 1209600
 }
@@ -193,7 +205,7 @@ variable "dead_letter_retention_seconds" {
 }
 
 variable "max_receive_count" {
-  description = "Number of receives before a message moves to the dead-letter queue. Default: 3, or 100 with the worker. The worker counts attempts itself. While its backlog is off, it receives a waiting message again after each restart and every 12 hours, so it needs one receive per 12 hours of `worker.retry.max_age`, plus 10."
+  description = "Number of receives before a message moves to the dead-letter queue. Default: 3, or 100 with the worker. The worker counts attempts itself, but each restart adds a receive to the messages that it holds."
   type        = number
   default     = null
 }

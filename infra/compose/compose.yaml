@@ -4,6 +4,13 @@
 #   docker compose --file infra/compose/compose.yaml up --build
 #   docker compose --file infra/compose/compose.yaml exec gateway-1 /hookgate send acme/github --config env:HOOKGATE_CONFIG
 #
+# To upgrade, run these in this directory. If the migration fails, `docker compose start worker` starts the old worker.
+#
+#   docker compose build
+#   docker compose stop worker
+#   docker compose run --rm migrate
+#   for service in worker gateway-1 gateway-2; do docker compose up --no-deps --wait $service; done
+#
 # `make infra-helm` validates this file, and runs its Hookgate commands and configuration as ordinary processes. No test
 # runs the containers. `make demo-fleet` shows the same fleet without Docker.
 

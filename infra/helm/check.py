@@ -13,12 +13,25 @@ import tomllib
 from base64 import b64encode
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
 from hashlib import sha256
 from pathlib import Path
 
 from cluster import Cluster, Json, Namespace, Pod
 
-from fleet import HOOKGATE, ComposeServices, Event, Fleet, report, request, require, run, running_fleet
+from fleet import (
+    HOOKGATE,
+    TIMEOUT_SECONDS,
+    ComposeServices,
+    Event,
+    Failure,
+    Fleet,
+    report,
+    request,
+    require,
+    run,
+    running_fleet,
+)
 
 HERE = Path(__file__).resolve().parent
 CHART = HERE / "hookgate"
@@ -94,21 +107,27 @@ class Release(Namespace):
     def deploy(self, command: str, files: list[Path], run_job: Callable[[Pod], object] | None) -> None:
         """Installs or upgrades. The job runs while Helm waits for it, so it sees only the objects that exist by then."""
         options = [f"--values={file}" for file in files]
+
+        def new_jobs() -> dict[str, Json]:
+            return {name: job for name, job in self.objects("jobs").items() if not job["status"].get("failed")}
+
         with ThreadPoolExecutor() as background:
             helm = background.submit(self.helm, command, "hookgate", CHART, "--timeout=60s", *options)
-            self.fleet.wait_until("Helm created the job", lambda: helm.done() or self.objects("jobs"))
+            self.fleet.wait_until("Helm created the job", lambda: helm.done() or new_jobs())
             if helm.done():
                 helm.result()
-            jobs = self.objects("jobs")
+            jobs = new_jobs()
             require(len(jobs) == bool(run_job), f"Helm created the jobs {list(jobs)}")
             if run_job:
+                job = jobs["hookgate-migrate"]
                 try:
-                    run_job(self.pod(jobs["hookgate-migrate"]))
-                finally:
-                    # Also after a failure, so that Helm does not wait for its timeout.
-                    self.complete(jobs["hookgate-migrate"])
+                    run_job(self.pod(job))
+                except BaseException:
+                    self.fail(job)
+                    raise
+                self.complete(job)
             helm.result()
-        for resource in "jobs", "configmaps", "serviceaccounts":
+        for resource in "jobs", "configmaps", "serviceaccounts", "roles", "rolebindings":
             require("hookgate-migrate" not in self.objects(resource), f"a hook was left in {resource}")
         manifests = self.helm("get", "manifest", "hookgate") + self.helm("get", "hooks", "hookgate")
         require(not any(secret in manifests for secret in SECRETS), "the release contains a secret")
@@ -228,6 +247,59 @@ def check_failed_rollout(fleet: Fleet, cluster: Cluster) -> None:
     report("old pods keep their configuration through failed rollouts, and unused ConfigMaps are removed")
 
 
+class MigrationError(Failure):
+    """The failure of a migration job that a check has asked for."""
+
+
+def check_stopped_workers(fleet: Fleet, cluster: Cluster, autoscaling: bool) -> None:
+    """Runs the job's containers with kubectl. Only the exit code of `hookgate migrate` is made up."""
+    release = Release(fleet, cluster, f"stop-{autoscaling}".lower(), DATABASE_URL="unused")
+
+    def workers() -> tuple[int, str]:
+        spec = release.get("deployments", "hookgate-worker")["spec"]
+        return spec["replicas"], spec["template"]["spec"]["containers"][0]["image"].rpartition(":")[2]
+
+    def run_job(stops: bool, exit_code: int) -> None:
+        job, before = release.get("jobs", "hookgate-migrate"), release.objects("deployments")
+        order = [container["name"] for container in job["spec"]["template"]["spec"]["initContainers"]]
+        require(order == ["pull", "stop-workers"], f"the migration runs after {order}")
+        release.create_pod("job", job)
+        if stops:
+            release.create_pod("worker", before["hookgate-worker"])
+        stop = release.start_script("job", "stop-workers", fleet.directory)
+        if stops:
+            fleet.wait_until("the workers were scaled to 0", lambda: workers()[0] == 0)
+            with suppress(subprocess.TimeoutExpired):
+                stop.wait(2)
+            require(stop.returncode is None, "the job does not wait for the workers' pods")
+            release.delete_pod("worker")
+        require(stop.wait(TIMEOUT_SECONDS) == 0, "the job could not stop the workers")
+        finish = release.start_script("job", "finish-workers", fleet.directory)
+        release.report_exit("job", "migrate", exit_code)
+        require(finish.wait(TIMEOUT_SECONDS) == exit_code, f"finish-workers exited with {finish.returncode}")
+        release.delete_pod("job")
+        if exit_code:
+            raise MigrationError("the migration failed")
+        untouched = {name: found for name, found in before.items() if not (stops and name == "hookgate-worker")}
+        require(release.objects("deployments") == untouched, "the job leaves other Deployments than it should")
+
+    def deploy(command: str, tag: str, replicas: int, stops: bool, exit_code: int = 0) -> None:
+        worker = {"replicas": replicas, "autoscaling": {"enabled": autoscaling, "minReplicas": replicas}}
+        values = values_file(fleet, "stop", {"image": {"tag": tag}, "worker": worker})
+        with suppress(MigrationError):
+            release.deploy(command, [POSTGRES, values], lambda _: run_job(stops, exit_code))
+
+    deploy("install", "old", 2, stops=False)
+    deploy("upgrade", "new", 2, stops=True, exit_code=1)
+    require(workers() == (2, "old"), f"after a failed migration, the workers are {workers()}")
+    deploy("upgrade", "new", 3, stops=True)
+    # An autoscaler raises any count but 0 to its minimum.
+    require(workers() == (1 if autoscaling else 3, "new"), f"after the migration, the workers are {workers()}")
+    deploy("upgrade", "new", 4, stops=False)
+    scaling = "with" if autoscaling else "without"
+    report(f"{scaling} autoscaling: only a new image stops the workers, and they return even if the migration fails")
+
+
 def check_load_balancer(fleet: Fleet, cluster: Cluster) -> None:
     release = Release(fleet, cluster, "load-balancer")
     values = {"service": {"type": "LoadBalancer"}, "migration": {"enabled": False}}
@@ -317,7 +389,7 @@ def check_postgres(fleet: Fleet, cluster: Cluster) -> None:
 
 
 def check_upgrade(fleet: Fleet, release: Release, old_gateway: int) -> None:
-    """Turns on the optional features while the old processes run."""
+    """Turns on the optional features while the old gateways run."""
     exported = fleet.directory / "exported"
     run([HOOKGATE, "plugin", "export", "github", "--out", exported])
     plugin = (exported / "github.wasm").read_bytes()
@@ -354,6 +426,7 @@ def check_upgrade(fleet: Fleet, release: Release, old_gateway: int) -> None:
         "gateway": role,
         "worker": role,
     }
+    require(fleet.stop("worker", signal.SIGTERM) == 0, "the worker did not shut down gracefully")
     release.deploy("upgrade", [POSTGRES, values_file(fleet, "upgrade", values)], migrate)
     for name in "hookgate-gateway", "hookgate-worker":
         target = release.get("horizontalpodautoscalers", name)["spec"]["scaleTargetRef"]
@@ -361,7 +434,6 @@ def check_upgrade(fleet: Fleet, release: Release, old_gateway: int) -> None:
     require(release.get("services", "hookgate-api")["spec"]["type"] == "ClusterIP", "the API is public")
 
     fleet.stop("gateway-2", signal.SIGKILL)
-    require(fleet.stop("worker", signal.SIGTERM) == 0, "the worker did not shut down gracefully")
     gateway = release.start("new-gateway", "hookgate-gateway")
     release.start("new-worker", "hookgate-worker")
     public, private = (gateway.ports[release.service_port(name)] for name in ("hookgate", "hookgate-api"))
@@ -399,6 +471,8 @@ def main() -> None:
         check_values(cluster)
         check_text(fleet, cluster)
         check_failed_rollout(fleet, cluster)
+        check_stopped_workers(fleet, cluster, autoscaling=False)
+        check_stopped_workers(fleet, cluster, autoscaling=True)
         check_load_balancer(fleet, cluster)
         check_aws(fleet, cluster)
         check_cloudnativepg(fleet, cluster)

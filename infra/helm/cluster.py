@@ -5,6 +5,7 @@ import os
 import re
 import secrets
 import ssl
+import subprocess
 from base64 import b64decode
 from dataclasses import dataclass
 from http.client import HTTPSConnection
@@ -23,6 +24,8 @@ API_GROUPS = {
     "jobs": "apis/batch/v1",
     "poddisruptionbudgets": "apis/policy/v1",
     "replicasets": "apis/apps/v1",
+    "rolebindings": "apis/rbac.authorization.k8s.io/v1",
+    "roles": "apis/rbac.authorization.k8s.io/v1",
 }
 
 
@@ -67,17 +70,20 @@ class Cluster:
         fleet.start("kube-apiserver", command, cwd=directory, env=environment)
         fleet.wait_until("the API server was ready", self.is_ready)
 
+        self.environment = self.client_environment(directory, self.token, "default")
+
+    def client_environment(self, home: Path, token: str, namespace: str) -> dict[str, str]:
+        """Returns an environment with which Helm and kubectl know no other cluster."""
         server = {"server": f"https://127.0.0.1:{self.port}", "certificate-authority": str(self.certificate)}
         kubeconfig = {
             "clusters": [{"name": "test", "cluster": server}],
-            "users": [{"name": "test", "user": {"token": self.token}}],
-            "contexts": [{"name": "test", "context": {"cluster": "test", "user": "test"}}],
+            "users": [{"name": "test", "user": {"token": token}}],
+            "contexts": [{"name": "test", "context": {"cluster": "test", "user": "test", "namespace": namespace}}],
             "current-context": "test",
         }
-        (directory / "kubeconfig").touch(0o600)
-        (directory / "kubeconfig").write_text(json.dumps(kubeconfig))
-        # With this environment, Helm knows no other cluster.
-        self.environment = environment | {"HOME": str(directory), "KUBECONFIG": str(directory / "kubeconfig")}
+        (home / "kubeconfig").touch(0o600)
+        (home / "kubeconfig").write_text(json.dumps(kubeconfig))
+        return {"PATH": os.environ["PATH"], "HOME": str(home), "KUBECONFIG": str(home / "kubeconfig")}
 
     def is_ready(self) -> bool:
         try:
@@ -130,6 +136,40 @@ class Namespace:
         status = {"startTime": time, "completionTime": time, "succeeded": 1, "conditions": conditions}
         self.cluster.call("PATCH", f"{self.path('jobs')}/{job['metadata']['name']}/status", {"status": status})
 
+    def fail(self, job: Json) -> None:
+        """Reports a job's failure, as the job controller would."""
+        conditions = [{"type": condition, "status": "True"} for condition in ("FailureTarget", "Failed")]
+        status = {"startTime": job["metadata"]["creationTimestamp"], "failed": 1, "conditions": conditions}
+        self.cluster.call("PATCH", f"{self.path('jobs')}/{job['metadata']['name']}/status", {"status": status})
+
+    def create_pod(self, name: str, workload: Json) -> None:
+        template = workload["spec"]["template"]
+        self.create("pods", name, metadata=template["metadata"] | {"name": name}, spec=template["spec"])
+
+    def delete_pod(self, name: str) -> None:
+        self.cluster.call("DELETE", f"{self.path('pods')}/{name}")
+
+    def report_exit(self, pod: str, container: str, code: int) -> None:
+        """Reports that a container has exited, as a kubelet would."""
+        status = {"containerStatuses": [{"name": container, "state": {"terminated": {"exitCode": code}}}]}
+        self.cluster.call("PATCH", f"{self.path('pods')}/{pod}/status", {"status": status})
+
+    def start_script(self, pod: str, name: str, parent: Path) -> "subprocess.Popen[bytes]":
+        """Starts the script of a pod's container, with only the permissions of the pod's ServiceAccount."""
+        spec = self.get("pods", pod)["spec"]
+        (container,) = (each for each in spec["initContainers"] + spec["containers"] if each["name"] == name)
+        (volume,) = (volume for volume in spec["volumes"] if volume["name"] == "config")
+        root = Path(mkdtemp(dir=parent))
+        write_volume(root / "config", self.files(volume))
+        response = self.cluster.call(
+            "POST", f"{self.path('serviceaccounts')}/{spec['serviceAccountName']}/token", {"spec": {}}
+        )
+        environment = self.cluster.client_environment(root, json.loads(response)["status"]["token"], self.name)
+        # The only variable without a value is the pod's name.
+        environment |= {variable["name"]: variable.get("value", pod) for variable in container["env"]}
+        command = [word.removeprefix("/") for word in container["command"]]
+        return subprocess.Popen(command, cwd=root, env=environment, stdout=subprocess.DEVNULL)
+
     def create_replica_set(self, name: str, deployment: str) -> None:
         """Creates the ReplicaSet of a Deployment's current template, as the deployment controller would."""
         spec = self.get("deployments", deployment)["spec"]
@@ -164,7 +204,7 @@ class Namespace:
         pod = {"metadata": template["metadata"] | {"name": "admission"}, "spec": template["spec"]}
         self.cluster.call("POST", self.path("pods") + "?dryRun=All", pod)
 
-        (container,) = template["spec"]["containers"]
+        container = template["spec"]["containers"][0]
         require(container["securityContext"]["readOnlyRootFilesystem"], "the root filesystem is writable")
         root = Path(mkdtemp(dir=parent))
         volumes = {volume["name"]: volume for volume in template["spec"]["volumes"]}

@@ -6,7 +6,8 @@ fails with "Table already exists". The SDK reads up to 4 KiB at once, so it does
 arrives in one piece. See https://github.com/aws/aws-sdk-go-v2/issues/2737.
 
 It also reports a managed master password for each RDS instance, which the emulator does only for clusters, adds the
-scalable targets of Application Auto Scaling, and accepts requests that address it as an HTTP proxy.
+scalable targets of Application Auto Scaling, lets state machines call CloudFormation, and accepts requests that address it
+as an HTTP proxy.
 """
 
 import re
@@ -14,7 +15,7 @@ from typing import Any
 
 import h11
 import ministack.app
-from ministack.services import cloudwatch, rds
+from ministack.services import cloudwatch, rds, stepfunctions
 from scalable_targets import with_scalable_targets
 
 
@@ -59,5 +60,6 @@ def describe_alarm_without_defaults(alarm: dict[str, Any]) -> dict[str, Any]:
 h11.Connection = EmulatorConnection
 rds._instance_xml = describe_instance_with_secret
 cloudwatch._cbor_alarm = describe_alarm_without_defaults
+stepfunctions._AWS_SDK_SERVICE_MAP["cloudformation"] = {"protocol": "query"}
 ministack.app.app = with_scalable_targets(ministack.app.app)
 ministack.app.main()

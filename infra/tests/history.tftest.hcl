@@ -179,6 +179,23 @@ run "an_existing_database_is_given_by_secrets" {
   }
 }
 
+run "without_a_worker_a_gateway_task_migrates_the_history" {
+  command = apply
+
+  variables {
+    worker  = null
+    history = { database = { url = "HISTORY_URL", cidrs = ["10.0.4.0/24"] } }
+  }
+
+  assert {
+    condition = (
+      module.migration[0].completed != null &&
+      jsonencode(jsondecode(local.gateway_migrate_task).networkConfiguration.awsvpcConfiguration.securityGroups) == jsonencode(output.services.gateway.security_group_ids)
+    )
+    error_message = local.gateway_migrate_task
+  }
+}
+
 run "a_history_without_a_database_is_rejected" {
   command = plan
 

@@ -346,14 +346,14 @@ for tags in [{}, {"team": "payments"}]:
     table.configure(tags | {"stage": "test"})
     assert (actions := table.apply()) == {"aws_dynamodb_table": "update"}, actions
     assert "hookgate:backlog-default" not in (work / "terraform.tfstate").read_text()
-print("an existing parking table keeps the backlog off, with or without tags, and when its tags change")
+print("an existing parking table is left to `hookgate migrate`, with or without tags, and when its tags change")
 
 table = ParkingTable(f"parking-{os.getpid()}-new")
 table.configure({})
 table.apply()
 assert table.backlog_default() == "true"
 assert (actions := table.apply()) == {}, actions
-print("a new parking table starts with the backlog on, and the next plan is empty")
+print("a new parking table needs no migration, and the next plan is empty")
 
 # The commands for the cache's token, with `aws` and `terraform` only saying how they were called.
 commands = re.search(r"```sh\n(.*?)```", (INFRA / "modules/cache/README.md").read_text(), re.S)[1]

@@ -12,14 +12,16 @@ import time
 import tomllib
 import urllib.request
 import zipfile
+from concurrent.futures import ThreadPoolExecutor
 from datetime import UTC, datetime
 from http.server import HTTPServer
 from pathlib import Path
 from threading import Thread
 from typing import Any
+from unittest import TestCase
 
 import botocore.session
-from record_states import INFRA, PROVIDER, REGION, AutoScaling
+from record_states import INFRA, PROVIDER, REGION, AutoScaling, waiting_stack
 
 Json = dict[str, Any]
 
@@ -28,7 +30,7 @@ DOMAIN = "example.com"
 GATEWAYS = "module.hookgate.module.service.aws_ecs_service.this"
 WORKERS = "module.hookgate.module.worker.aws_ecs_service.this"
 DATABASE = "module.hookgate.module.rds[0].aws_db_instance.this"
-SCHEDULE = "module.migration.aws_scheduler_schedule.this"
+STACK = "module.hookgate.module.migration[0].aws_cloudformation_stack.this[0]"
 TUNNEL = "module.tunnel.aws_instance.this"
 
 # The emulator does not store these arguments, so every plan sets them again.
@@ -61,6 +63,49 @@ def post_to_emulator(path: str, body: Json) -> None:
     urllib.request.urlopen(f"{ENDPOINT}/_ministack/{path}", json.dumps(body).encode()).close()
 
 
+def deployed_revisions() -> list[str]:
+    ecs = client("ecs")
+    if not ecs.list_clusters()["clusterArns"]:
+        return []
+    services = ecs.describe_services(cluster="hookgate", services=["hookgate", "hookgate-worker"])["services"]
+    return [service["taskDefinition"] for service in services]
+
+
+def run_migration(
+    machine: str, request: str = "{}", installed: bool = True, fails: str = "", error: str = "Error"
+) -> list[str]:
+    """Runs the state machine with mocks of ECS and autoscaling, of which the state `fails` reports `error`.
+
+    Returns the states that call a service or end the execution.
+    """
+
+    def workers(running: int, deployments: int) -> Json:
+        return {"Return": {"Services": [{"RunningCount": running, "PendingCount": 0, "Deployments": [{}] * deployments}]}}
+
+    services = [{"ServiceName": name, "Status": "ACTIVE", "DesiredCount": 5} for name in ["hookgate", "hookgate-worker"]]
+    changes = ["SuspendScaling", "StopWorkers", "Migrate", "DeployWorkers", "StartWorkers", "ResumeScaling"]
+    responses = {state: {"0-9": {"Return": {}}} for state in changes}
+    responses["DescribeServices"] = {"0": {"Return": {"Services": services if installed else []}}}
+    responses["DescribeWorkers"] = {"0": workers(5, 1), "1": workers(0, 1), "2": workers(0, 2), "3": workers(0, 1)}
+    if fails:
+        responses[fails] = {"0-9": {"Throw": {"Error": error}}}
+    mocks = {
+        "StateMachines": {machine.rpartition(":")[2]: {"TestCases": {"case": {state: state for state in responses}}}},
+        "MockedResponses": responses,
+    }
+    post_to_emulator("config", {"stepfunctions._sfn_mock_config": mocks, "stepfunctions._SFN_WAIT_SCALE": 0})
+    states = client("stepfunctions")
+    execution = states.start_execution(stateMachineArn=f"{machine}#case", input=request)["executionArn"]
+    deadline = time.monotonic() + 60
+    while (result := states.describe_execution(executionArn=execution))["status"] == "RUNNING":
+        assert time.monotonic() < deadline, "the state machine did not finish"
+        time.sleep(0.05)
+    events = states.get_execution_history(executionArn=execution, maxResults=1000)["events"]
+    entered = [event["stateEnteredEventDetails"]["name"] for event in events if "stateEnteredEventDetails" in event]
+    assert entered[-1] in ["Succeeded", "Failed"], (entered, result)
+    return [name for name in entered if name in [*changes, "DescribeWorkers", "WaitForDrain", "Succeeded", "Failed"]]
+
+
 class Deployment:
     """A copy of the example, with its own state."""
 
@@ -89,9 +134,27 @@ class Deployment:
         changes = [line["change"] for line in lines if line["type"] == "planned_change"]
         return {change["resource"]["addr"]: change["action"] for change in changes if change["action"] != "read"}
 
-    def apply(self) -> None:
-        # Most of the time goes to the provider's fixed delays, which can overlap.
-        self.terraform("apply", "-no-color", "-parallelism=50", "plan")
+    def apply(self, **outcome: Any) -> None:
+        """Applies the saved plan, and starts the state machine for the schedule. `outcome` is for `run_migration`."""
+        before = deployed_revisions()
+        with ThreadPoolExecutor() as background:
+            # Most of the time goes to the provider's fixed delays, which can overlap.
+            applying = background.submit(self.terraform, "apply", "-no-color", "-parallelism=50", "plan")
+            while not waiting_stack():
+                assert not applying.done(), f"the apply ran no migration: {applying.result()}"
+                time.sleep(0.5)
+            try:
+                schedule = client("scheduler").get_schedule(Name="hookgate-migration")
+                start = datetime.strptime(schedule["ScheduleExpression"], "at(%Y-%m-%dT%H:%M:%S)").replace(tzinfo=UTC)
+                assert 0 < (start - datetime.now(UTC)).total_seconds() <= 120, start
+                assert deployed_revisions() == before, "a service was deployed before the migration"
+                run_migration(schedule["Target"]["Arn"], schedule["Target"]["Input"], **outcome)
+            except BaseException:
+                # Ends the apply.
+                signal = {"LogicalResourceId": "Migration", "UniqueId": "test", "Status": "FAILURE"}
+                client("cloudformation").signal_resource(StackName=waiting_stack(), **signal)
+                raise
+            applying.result()
 
     def saved_text(self) -> str:
         """Returns the contents of the saved plan and of the state."""
@@ -131,15 +194,18 @@ def check_order(deployment: Deployment) -> None:
         "module.network.aws_route_table_association.private",
         "module.network.aws_vpc_endpoint.gateway",
         "module.generated.aws_secretsmanager_secret_version.this",
+        "module.hookgate.module.worker.aws_iam_role_policy.task",
+        "module.hookgate.module.worker.aws_vpc_security_group_egress_rule.tls",
+        "module.hookgate.module.history.aws_vpc_security_group_egress_rule.to_group",
     }
+    stack = re.sub(r"\[0]", "", STACK)
+    dependencies = set(deployment.instances(stack)[0]["dependencies"])
+    assert needed <= dependencies, needed - dependencies
     for service in [GATEWAYS, WORKERS]:
-        dependencies = set(deployment.instances(service)[0]["dependencies"])
-        assert needed <= dependencies, (service, needed - dependencies)
-        assert not any(name.startswith("module.migration.") for name in dependencies), service
+        assert stack in deployment.instances(service)[0]["dependencies"], service
     for listener in deployment.instances(r"aws_lb_listener\.\w+"):
         assert any(name.endswith(".aws_acm_certificate_validation.this") for name in listener["dependencies"])
-    assert {GATEWAYS, WORKERS} <= set(deployment.instances(SCHEDULE)[0]["dependencies"])
-    print("services wait for routes, certificates and secret values, and the migration waits for the services")
+    print("the migration waits for routes, permissions and secret values, and the services wait for the migration")
 
 
 def check_network(deployment: Deployment) -> None:
@@ -218,67 +284,36 @@ def check_alarms(deployment: Deployment) -> None:
     print("the alarms notify an encrypted topic whose key CloudWatch may use")
 
 
-def run_migration(deployment: Deployment, rollouts: list[Json], task_fails: bool = False) -> tuple[str, list[str]]:
-    """Runs the state machine with these responses of DescribeServices. Returns its status, and its waits and tasks."""
-    [machine] = deployment.values("aws_sfn_state_machine.this")
-    task: Json = {"Throw": {"Error": "States.TaskFailed"}} if task_fails else {"Return": {}}
-    mocks = {
-        "StateMachines": {machine["name"]: {"TestCases": {"case": {"DescribeServices": "services", "Migrate": "task"}}}},
-        "MockedResponses": {
-            "services": {str(attempt): {"Return": rollout} for attempt, rollout in enumerate(rollouts)},
-            "task": {"0-9": task},
-        },
-    }
-    post_to_emulator("config", {"stepfunctions._sfn_mock_config": mocks, "stepfunctions._SFN_WAIT_SCALE": 0})
-    states = client("stepfunctions")
-    execution = states.start_execution(stateMachineArn=f"{machine['arn']}#case")["executionArn"]
-    deadline = time.monotonic() + 60
-    while (status := states.describe_execution(executionArn=execution)["status"]) == "RUNNING":
-        assert time.monotonic() < deadline, "the state machine did not finish"
-        time.sleep(0.05)
-    events = states.get_execution_history(executionArn=execution)["events"]
-    entered = [event["stateEnteredEventDetails"]["name"] for event in events if "stateEnteredEventDetails" in event]
-    return status, [name for name in entered if name not in ["Start", "DescribeServices", "CheckDeployments"]]
+def check_migration(deployment: Deployment) -> None:
+    [machine], [workers] = deployment.values("aws_sfn_state_machine.this"), deployment.values(WORKERS)
+    assert machine["name"] == "hookgate-migration" and machine["arn"] == deployment.output("migration_arn")
+    states = json.loads(machine["definition"])["States"]
+    for state in ["Migrate", "DeployWorkers"]:
+        assert states[state]["Arguments"]["TaskDefinition"] == workers["task_definition"]
+        groups = states[state]["Arguments"]["NetworkConfiguration"]["AwsvpcConfiguration"]["SecurityGroups"]
+        assert set(groups) == set(workers["network_configuration"][0]["security_groups"])
+    [command] = states["Migrate"]["Arguments"]["Overrides"]["ContainerOverrides"]
+    assert command["Command"] == ["migrate", "--config", "env:HOOKGATE_CONFIG"]
+    assert states["StopWorkers"]["Arguments"]["Service"] == workers["name"]
+    [target] = deployment.values("module.worker.aws_appautoscaling_target.this")
+    for state, is_suspended in [("SuspendScaling", True), ("ResumeScaling", False)]:
+        assert states[state]["Arguments"]["ResourceId"] == target["resource_id"]
+        assert set(states[state]["Arguments"]["SuspendedState"].values()) == {is_suspended}
 
-
-def check_migration(deployment: Deployment, applied_at: datetime) -> None:
-    [schedule], [machine] = deployment.values(SCHEDULE), deployment.values("aws_sfn_state_machine.this")
-    assert schedule["state"] == "ENABLED" and schedule["target"][0]["arn"] == machine["arn"]
-    start = datetime.strptime(schedule["schedule_expression"], "at(%Y-%m-%dT%H:%M:%S)").replace(tzinfo=UTC)
-    assert 0 < (start - applied_at).total_seconds() <= 300, (start, applied_at)
-
-    [gateways], [workers] = deployment.values(GATEWAYS), deployment.values(WORKERS)
-    task = json.loads(machine["definition"])["States"]["Migrate"]["Arguments"]
-    assert task["TaskDefinition"] == workers["task_definition"]
-    assert task["Overrides"]["ContainerOverrides"][0]["Command"] == ["migrate", "--config", "env:HOOKGATE_CONFIG"]
-    groups = task["NetworkConfiguration"]["AwsvpcConfiguration"]["SecurityGroups"]
-    assert set(groups) == set(workers["network_configuration"][0]["security_groups"])
-
-    def describe(service: Json, states: list[str], ahead: int = 0) -> Json:
-        family, _, revision = service["task_definition"].rpartition(":")
-        return {
-            "ServiceName": service["name"],
-            "TaskDefinition": f"{family}:{int(revision) + ahead}",
-            "Deployments": [{"RolloutState": state} for state in states],
-        }
-
-    def rollout(*states: str, ahead: int = 0) -> Json:
-        """The workers' deployment is complete, and the gateways' deployments have these states."""
-        return {"Services": [describe(workers, ["COMPLETED"]), describe(gateways, list(states), ahead)]}
-
-    complete = rollout("COMPLETED")
-    starting, draining = rollout("IN_PROGRESS"), rollout("COMPLETED", "COMPLETED")
-    rolled_back, superseded = rollout("COMPLETED", ahead=-1), rollout("IN_PROGRESS", ahead=1)
-    wait, drain = "WaitForDeployments", "WaitForOldTasks"
-    for rollouts, task_fails, expected in [
-        ([starting, draining, complete, complete], False, ("SUCCEEDED", [wait, wait, drain, "Migrate"])),
-        ([complete, draining, complete, complete], False, ("SUCCEEDED", [drain, wait, drain, "Migrate"])),
-        ([complete, rolled_back], False, ("FAILED", [drain, "RolledBack"])),
-        ([superseded], False, ("SUCCEEDED", ["Superseded"])),
-        ([complete, complete], True, ("FAILED", [drain, "Migrate"])),
+    stop, poll, start = ["SuspendScaling", "StopWorkers"], ["DescribeWorkers"] * 2, ["StartWorkers", "ResumeScaling"]
+    migrate = [*stop, *poll, "WaitForDrain", "Migrate"]
+    upgrade = [*migrate, "DeployWorkers", *poll, *start, "Succeeded"]
+    for outcome, expected in [
+        ({}, upgrade),
+        ({"fails": "SuspendScaling", "error": "ApplicationAutoScaling.ValidationException"}, upgrade),
+        ({"fails": "SuspendScaling"}, ["SuspendScaling", "ResumeScaling", "Failed"]),
+        ({"fails": "DescribeWorkers"}, [*stop, "DescribeWorkers", *start, "Failed"]),
+        ({"fails": "Migrate"}, [*migrate, *start, "Failed"]),
+        ({"fails": "DeployWorkers"}, [*migrate, "DeployWorkers", *start, "Failed"]),
+        ({"fails": "Migrate", "installed": False}, ["Migrate", "Succeeded"]),
     ]:
-        assert (result := run_migration(deployment, rollouts, task_fails)) == expected, (result, expected)
-    print("the first apply schedules the migration, which waits for old tasks and does not run after a rollback")
+        assert (result := run_migration(machine["arn"], **outcome)) == expected, (outcome, result)
+    print("the migration stops the workers first, and starts them and their autoscaling again, also after a failure")
 
 
 def check_secrets(deployment: Deployment) -> None:
@@ -305,7 +340,8 @@ def check_later_applies(deployment: Deployment) -> None:
     upgrade = ["-var=image=registry.example/hookgate:2", "-var=own_plugin=acme"]
     upgrade += ['-var=settings={ plugins = { watch = "10s" }, admin = { token = "env:API_ADMIN_TOKEN" } }']
     restore = ["-var=snapshot_identifier=restore-1", f"-replace={DATABASE}"]
-    assert deployment.plan("-refresh=false", "-var=migrate=false", *upgrade, *restore)[f"{SCHEDULE}[0]"] == "delete"
+    assert STACK not in deployment.plan("-refresh=false", *upgrade[1:]), "a change of the configuration stops the workers"
+    assert deployment.plan("-refresh=false", "-var=migrate=false", *upgrade, *restore)[STACK] == "delete"
     planned = json.loads(deployment.terraform("show", "-json", "plan"))["resource_changes"]
     [database] = [resource["change"]["after"] for resource in planned if resource["address"] == DATABASE]
     assert database["snapshot_identifier"] == "restore-1", database
@@ -313,10 +349,15 @@ def check_later_applies(deployment: Deployment) -> None:
 
     changes = deployment.plan("-refresh=false", *upgrade)
     replaced = {address for address, action in changes.items() if action in ["replace", "delete"]}
-    assert {address for address in replaced if ".aws_ecs_task_definition." not in address} - {TUNNEL} == {
-        f"{SCHEDULE}[0]"
-    }, replaced
+    assert {address for address in replaced if ".aws_ecs_task_definition." not in address} - {TUNNEL} == {STACK}, replaced
+    old = deployed_revisions()
+    with TestCase().assertRaisesRegex(AssertionError, "ROLLBACK_COMPLETE"):
+        deployment.apply(fails="Migrate")
+    assert deployed_revisions() == old
+    assert deployment.plan("-refresh=false", *upgrade)[STACK] == "replace"
     deployment.apply()
+    assert set(deployed_revisions()).isdisjoint(old)
+    print("a new image reaches the services only after a migration has succeeded")
     configuration = tomllib.loads(deployment.output("configuration"))
     assert configuration["tenants"]["example"]["sources"]["own"]["plugin"] == "acme"
     assert configuration["plugins"]["watch"] == "10s", configuration["plugins"]
@@ -326,7 +367,7 @@ def check_later_applies(deployment: Deployment) -> None:
         assert collector["secrets"] == [token], collector
     assert deployment.secrets() == secrets
     check_secrets(deployment)
-    print("an upgrade with a plugin and `settings` keeps the secrets, and schedules the migration unless that is off")
+    print("an upgrade with a plugin and `settings` keeps the secrets")
 
 
 def main(work: Path) -> None:
@@ -338,8 +379,7 @@ def main(work: Path) -> None:
 
     deployment = Deployment(work, scaling.server_port)
     created = deployment.plan()
-    deployment.apply()
-    applied_at = datetime.now(UTC)
+    deployment.apply(installed=False)
     check_secrets(deployment)
     print(f"examples/platform: one apply creates {len(created)} resources from a domain and an image")
     check_order(deployment)
@@ -347,7 +387,7 @@ def main(work: Path) -> None:
     check_tasks(deployment)
     check_fleet(deployment)
     check_alarms(deployment)
-    check_migration(deployment, applied_at)
+    check_migration(deployment)
     check_later_applies(deployment)
 
 

@@ -9,6 +9,8 @@ import os
 import shutil
 import subprocess
 import sys
+import time
+from contextlib import suppress
 from http.server import BaseHTTPRequestHandler, HTTPServer
 from pathlib import Path
 from threading import Thread
@@ -30,6 +32,7 @@ provider "aws" {{
   }}
 }}
 """
+STACKS = botocore.session.get_session().create_client("cloudformation", REGION, endpoint_url=os.environ["AWS_ENDPOINT_URL"])
 
 scaling_targets = {}
 scaling_policies = {}
@@ -60,6 +63,25 @@ class AutoScaling(BaseHTTPRequestHandler):
         self.send_response(200)
         self.end_headers()
         self.wfile.write(json.dumps(response).encode())
+
+
+def waiting_stack():
+    """Returns the ID of the stack that waits for the result of a migration, if there is one."""
+    for stack in STACKS.describe_stacks()["Stacks"]:
+        if stack["StackStatus"] == "CREATE_IN_PROGRESS":
+            events = STACKS.describe_stack_events(StackName=stack["StackId"])["StackEvents"]
+            if any(event["LogicalResourceId"] == "Migration" for event in events):
+                return stack["StackId"]
+    return None
+
+
+def skip_migrations():
+    """Reports success to each waiting stack, because the emulator runs no tasks."""
+    while True:
+        if stack := waiting_stack():
+            with suppress(STACKS.exceptions.ClientError):
+                STACKS.signal_resource(StackName=stack, LogicalResourceId="Migration", UniqueId="skipped", Status="SUCCESS")
+        time.sleep(1)
 
 
 def create_inputs():
@@ -119,6 +141,7 @@ def record(fixture, work, inputs, scaling_port):
 def main(fixtures, work):
     scaling = HTTPServer(("127.0.0.1", 0), AutoScaling)
     Thread(target=scaling.serve_forever, daemon=True).start()
+    Thread(target=skip_migrations, daemon=True).start()
     inputs = create_inputs()
     for fixture in sorted(fixtures.iterdir()):
         if not (fixture / "state.json.gz").exists():

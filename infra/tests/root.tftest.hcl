@@ -324,8 +324,7 @@ run "the_workers_http_settings_and_max_age_are_passed_on" {
   command = apply
 
   variables {
-    max_receive_count = 18
-    secrets           = { TLS_CERTIFICATE = "", TLS_KEY = "", GITHUB_WEBHOOK_SECRET = "", PASSWORD = "" }
+    secrets = { TLS_CERTIFICATE = "", TLS_KEY = "", GITHUB_WEBHOOK_SECRET = "", PASSWORD = "" }
 
     worker = {
       destinations = { shop = { url = "https://shop.example", basic_auth = { user = "ann", password = "PASSWORD" }, proxy = "http://proxy.internal:3128" } }
@@ -339,64 +338,4 @@ run "the_workers_http_settings_and_max_age_are_passed_on" {
     condition     = alltrue([for line in ["max_age = \"85h\"", "basic_auth.password = \"env:PASSWORD\"", "proxy = \"http://proxy.internal:3128\""] : strcontains(output.worker_configuration, line)])
     error_message = output.worker_configuration
   }
-}
-
-run "a_max_age_as_long_as_the_retention_is_only_a_warning" {
-  command = plan
-
-  variables {
-    worker = {
-      destinations = { shop = { url = "https://shop.example" } }
-      routes       = [{ to = ["shop"] }]
-      retry        = { max_age = "14days" }
-    }
-  }
-
-  expect_failures = [check.max_age]
-}
-
-run "too_few_receives_for_max_age_are_only_a_warning" {
-  command = plan
-
-  variables {
-    max_receive_count = 17
-
-    worker = {
-      destinations = { shop = { url = "https://shop.example" } }
-      routes       = [{ to = ["shop"] }]
-      retry        = { max_age = "85h" }
-    }
-  }
-
-  expect_failures = [check.max_age]
-}
-
-run "a_retention_below_the_default_max_age_is_only_a_warning" {
-  command = plan
-
-  variables {
-    retention_seconds = 86400
-
-    worker = {
-      destinations = { shop = { url = "https://shop.example" } }
-      routes       = [{ to = ["shop"] }]
-    }
-  }
-
-  expect_failures = [check.max_age]
-}
-
-run "too_few_receives_for_the_default_max_age_are_only_a_warning" {
-  command = plan
-
-  variables {
-    max_receive_count = 15
-
-    worker = {
-      destinations = { shop = { url = "https://shop.example" } }
-      routes       = [{ to = ["shop"] }]
-    }
-  }
-
-  expect_failures = [check.max_age]
 }

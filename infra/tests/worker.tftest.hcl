@@ -964,7 +964,7 @@ run "a_higher_maximum_scales_on_cpu_and_on_the_slots_in_use" {
     condition = [
       for metric in aws_appautoscaling_policy.in_flight[0].target_tracking_scaling_policy_configuration[0].customized_metric_specification[0].metrics :
       metric.expression if metric.return_data
-    ] == ["IF(failures > 0, 0, 100 * backlog * in_flight / 40)"]
+    ] == ["IF(failures > 0, 0, 100 * in_flight / 40)"]
     error_message = "The policy ignores max_in_flight, or counts events that more workers cannot deliver."
   }
 

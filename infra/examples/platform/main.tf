@@ -45,6 +45,8 @@ module "hookgate" {
   secret_arns              = module.generated.arns
   alarm_actions            = [module.topic.arn]
   settings                 = var.settings
+  migrate                  = var.migrate
+  migration_name           = var.name
   deletion_protection      = var.deletion_protection
   tags                     = var.tags
 
@@ -86,13 +88,7 @@ module "hookgate" {
   }
 }
 
-module "migration" {
-  source = "../../modules/migration"
-
-  name          = var.name
-  task          = module.hookgate.migrate_tasks.worker
-  services      = module.hookgate.services
-  automatic     = var.migrate
-  alarm_actions = [module.topic.arn]
-  tags          = var.tags
+moved {
+  from = module.migration
+  to   = module.hookgate.module.migration[0]
 }

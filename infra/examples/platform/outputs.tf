@@ -44,7 +44,7 @@ output "outbound_addresses" {
 
 output "migration_arn" {
   description = "The state machine that runs `hookgate migrate`."
-  value       = module.migration.state_machine_arn
+  value       = module.hookgate.migration_arn
 }
 
 output "check_tasks" {

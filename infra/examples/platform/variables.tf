@@ -86,7 +86,7 @@ variable "zone_count" {
 }
 
 variable "migrate" {
-  description = "Whether `hookgate migrate` runs after each apply that starts new tasks. Turn it off for as long as you may want to roll an upgrade back."
+  description = "Whether an apply that changes `image` first stops the workers and runs `hookgate migrate`. Without it, migrate before you deploy a new release."
   type        = bool
   default     = true
 }

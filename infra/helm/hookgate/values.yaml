@@ -74,10 +74,12 @@ worker:
   nodeSelector: {}
   tolerations: []
 
-# The job that runs `hookgate migrate` before each installation and upgrade. It has the workers' Secrets, resources,
-# node selector and tolerations.
+# The job that runs `hookgate migrate` before each installation and upgrade. If the image changes, it stops the workers
+# first. It has the workers' Secrets, resources, node selector and tolerations.
 migration:
   enabled: true
+  # An image with `kubectl` and `sh`, which stops the workers. Default: docker.io/alpine/kubectl:1.34.2, by its digest.
+  kubectlImage: ""
   serviceAccountAnnotations: {}
   podAnnotations: {}
   podLabels: {}

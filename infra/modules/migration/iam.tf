@@ -1,5 +1,5 @@
-# Two roles: the state machine may run only the migration's task definition, and the schedule may only start the state
-# machine.
+# Two roles: the state machine may run only the migration's task definition and change only the workers' service, and the
+# schedule may only start the state machine.
 
 data "aws_caller_identity" "this" {}
 data "aws_partition" "this" {}
@@ -13,6 +13,27 @@ locals {
   partition = data.aws_partition.this.partition
   account   = data.aws_caller_identity.this.account_id
   region    = one(try(data.aws_region.this[*].region, data.aws_region.this[*].name)) # AWS provider 6 has `region`, 5 has `name`.
+
+  service_arn_prefix = replace(local.task.cluster, ":cluster/", ":service/")
+
+  worker_statements = flatten([
+    for workers in var.workers[*] : [
+      {
+        Sid      = "Workers"
+        Effect   = "Allow"
+        Action   = ["ecs:UpdateService"]
+        Resource = ["${local.service_arn_prefix}/${workers.service_name}"]
+      },
+      {
+        # A target's ARN is random. The call also needs ecs:UpdateService, which limits it to the workers.
+        Sid       = "Scaling"
+        Effect    = "Allow"
+        Action    = ["application-autoscaling:RegisterScalableTarget"]
+        Resource  = ["arn:${local.partition}:application-autoscaling:${local.region}:${local.account}:scalable-target/*"]
+        Condition = { StringEquals = { "application-autoscaling:service-namespace" = "ecs" } }
+      },
+    ]
+  ])
 
   assume = {
     for service in ["states", "scheduler"] : service => jsonencode({
@@ -29,7 +50,7 @@ locals {
 
 resource "aws_iam_role" "state_machine" {
   name               = "${var.name}-${local.region}-migration"
-  description        = "Hookgate ${var.name}: checks the deployments and runs the migration task"
+  description        = "Hookgate ${var.name}: stops the workers and runs the migration task"
   assume_role_policy = local.assume.states
   tags               = var.tags
 }
@@ -40,12 +61,12 @@ resource "aws_iam_role_policy" "state_machine" {
 
   policy = jsonencode({
     Version = "2012-10-17"
-    Statement = [
+    Statement = concat(local.worker_statements, [
       {
         Sid      = "Services"
         Effect   = "Allow"
         Action   = ["ecs:DescribeServices"]
-        Resource = [for service in var.services : "${replace(local.task.cluster, ":cluster/", ":service/")}/${service.name}"]
+        Resource = [for service in var.services : "${local.service_arn_prefix}/${service.name}"]
       },
       {
         Sid       = "Run"
@@ -75,13 +96,19 @@ resource "aws_iam_role_policy" "state_machine" {
         Action   = ["events:DescribeRule", "events:PutRule", "events:PutTargets"]
         Resource = ["arn:${local.partition}:events:${local.region}:${local.account}:rule/StepFunctionsGetEventsForECSTaskRule"]
       },
-    ]
+      {
+        Sid      = "Signal"
+        Effect   = "Allow"
+        Action   = ["cloudformation:SignalResource"]
+        Resource = ["arn:${local.partition}:cloudformation:${local.region}:${local.account}:stack/${var.name}-migration-*"]
+      },
+    ])
   })
 }
 
 resource "aws_iam_role" "schedule" {
   name               = "${var.name}-${local.region}-migration-schedule"
-  description        = "Hookgate ${var.name}: starts the migration after an apply"
+  description        = "Hookgate ${var.name}: starts the migration during an apply"
   assume_role_policy = local.assume.scheduler
   tags               = var.tags
 }

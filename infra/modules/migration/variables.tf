@@ -4,17 +4,29 @@ variable "name" {
 }
 
 variable "task" {
-  description = "The entry `worker` of the root module's output `migrate_tasks`."
+  description = "An entry of the root module's output `migrate_tasks`."
   type        = string
 }
 
 variable "services" {
-  description = "The root module's output `services`. The migration waits for all of them."
-  type        = map(object({ name = string, task_definition_arn = string }))
+  description = "The deployment's ECS services. If none exists yet, a failure of the task is ignored."
+  type        = map(object({ name = string }))
+}
+
+variable "workers" {
+  description = "The one of `services` that is stopped during the migration, and then gets the task definition of `task`."
+  type        = object({ service_name = string, min_tasks = number, stop_timeout_seconds = number })
+  default     = null
+}
+
+variable "trigger" {
+  description = "The migration runs again when this text changes. Default: `task`."
+  type        = string
+  default     = null
 }
 
 variable "automatic" {
-  description = "Whether an apply that changes a task definition starts the migration. Turning this on also starts it."
+  description = "Whether an apply runs the migration and waits for it. Turning this on also runs it."
   type        = bool
   default     = true
 }

@@ -43,8 +43,7 @@ resource "aws_dynamodb_table" "this" {
   }
 }
 
-# Turns the backlog on in a new table. An existing table may still be used by workers of a release without a backlog, so
-# it gets "false". `hookgate migrate` writes another item, `enabled`, which takes precedence over this one.
+# Lets workers use a new table without `hookgate migrate`. An existing table may have items to convert, so it gets "false".
 resource "aws_dynamodb_table_item" "backlog_default" {
   # Unlike `name`, `id` is unknown while the table is being replaced, so the item is replaced with it.
   table_name = aws_dynamodb_table.this.id
@@ -58,7 +57,7 @@ resource "aws_dynamodb_table_item" "backlog_default" {
   })
 
   lifecycle {
-    # Adding or removing the tag later must not turn the backlog on or off.
+    # Adding or removing the tag later must not change the setting.
     ignore_changes = [item]
   }
 }
@@ -66,7 +65,7 @@ resource "aws_dynamodb_table_item" "backlog_default" {
 locals {
   region = one(try(data.aws_region.this[*].region, data.aws_region.this[*].name)) # AWS provider 6 has `region`, 5 has `name`.
 
-  # Allows exactly the API calls in crates/parking/src/dynamodb/calls.rs. IAM authorizes a transaction by the actions
+  # Allows exactly the API calls of the workers and of `hookgate migrate`. IAM authorizes a transaction by the actions
   # that it contains.
   statements = [
     {

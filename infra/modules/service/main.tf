@@ -25,6 +25,8 @@ locals {
   checks          = 2
   notices_seconds = local.check_seconds * local.checks
 
+  platform_version = "1.4.0"
+
   # The memory sizes in MiB that Fargate allows for each CPU size.
   sizes = {
     256   = [512, 1024, 2048]
@@ -173,7 +175,7 @@ resource "aws_ecs_service" "this" {
   cluster                            = aws_ecs_cluster.this.id
   task_definition                    = aws_ecs_task_definition.this.arn
   launch_type                        = "FARGATE"
-  platform_version                   = "1.4.0"
+  platform_version                   = local.platform_version
   desired_count                      = var.min_tasks
   deployment_minimum_healthy_percent = 100
   deployment_maximum_percent         = 200
@@ -215,6 +217,7 @@ resource "aws_ecs_service" "this" {
   }
 
   depends_on = [
+    var.after,
     aws_lb_listener.this,
     aws_lb_listener.api,
     aws_vpc_security_group_egress_rule.api_to_gateways,

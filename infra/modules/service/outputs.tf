@@ -71,9 +71,12 @@ output "access_log_policy" {
 output "task_definition_arn" {
   description = "ARN of the gateways' task definition, with its revision."
   value       = aws_ecs_task_definition.this.arn
+
+  # A task of this definition can start before the service exists.
+  depends_on = [aws_iam_role_policy.execution, aws_iam_role_policy.task, aws_vpc_security_group_egress_rule.aws, module.egress]
 }
 
 output "platform_version" {
   description = "The Fargate platform version of the gateways."
-  value       = aws_ecs_service.this.platform_version
+  value       = local.platform_version
 }

@@ -320,3 +320,9 @@ variable "tags" {
   type        = map(string)
   default     = {}
 }
+
+variable "after" {
+  description = "The ECS service is created or updated only when this value is available. Pass the output `completed` of modules/migration."
+  type        = string
+  default     = null
+}

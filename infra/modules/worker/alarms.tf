@@ -61,7 +61,7 @@ locals {
     }
     worker-parking-failures = {
       page       = "worker-parking-failures"
-      what       = "The workers' requests to the parking table are failing, so events are waiting in the queue."
+      what       = "The workers' requests to the parking table are failing, or the table needs a migration, so events are waiting in the queue."
       above      = 0
       minutes    = 3
       missing    = "notBreaching"
@@ -91,7 +91,7 @@ locals {
     }
     worker-oldest-message = {
       page       = "worker-oldest-message"
-      what       = "The oldest message has been waiting for more than ${var.thresholds.oldest_message_seconds} s. There are too few workers, the only destination is slow, or the backlog is off and a destination is down or slow."
+      what       = "The oldest message has been waiting for more than ${var.thresholds.oldest_message_seconds} s. There are too few workers, or the only destination is slow."
       above      = var.thresholds.oldest_message_seconds
       minutes    = 5
       missing    = "notBreaching"

@@ -21,7 +21,6 @@ locals {
       "hookgate_worker_receipts_lost_total",
       "hookgate_worker_in_flight",
       "hookgate_worker_delivery_seconds",
-      "hookgate_worker_backlog_enabled",
       "hookgate_worker_parked_keys",
       "hookgate_worker_parked_events",
       "hookgate_worker_parked_oldest_seconds",

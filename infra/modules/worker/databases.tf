@@ -24,13 +24,13 @@ locals {
     relay  = [aws_security_group.worker.id]
   }
 
-  # The worker always has a task, because `migrate` also turns the backlog on.
+  # The worker always has a task, because `migrate` also migrates the parking table.
   migrate_tasks = {
     for service, names in local.databases_of : service => jsonencode({
       cluster         = var.cluster_arn
       taskDefinition  = local.task_definitions[service]
       launchType      = "FARGATE"
-      platformVersion = aws_ecs_service.this.platform_version
+      platformVersion = local.platform_version
       networkConfiguration = {
         awsvpcConfiguration = { subnets = var.task_subnet_ids, securityGroups = local.security_groups_of[service], assignPublicIp = "DISABLED" }
       }

@@ -31,6 +31,8 @@ locals {
   give_back_seconds = 10
   stop_seconds      = var.drain_seconds + local.give_back_seconds
 
+  platform_version = "1.4.0"
+
   # The memory sizes in MiB that Fargate allows for each CPU size.
   sizes = {
     256   = [512, 1024, 2048]
@@ -198,7 +200,7 @@ resource "aws_ecs_service" "this" {
   cluster                            = var.cluster_arn
   task_definition                    = aws_ecs_task_definition.this.arn
   launch_type                        = "FARGATE"
-  platform_version                   = "1.4.0"
+  platform_version                   = local.platform_version
   desired_count                      = var.tasks
   deployment_minimum_healthy_percent = 100
   deployment_maximum_percent         = 200
@@ -223,6 +225,7 @@ resource "aws_ecs_service" "this" {
   }
 
   depends_on = [
+    var.after,
     aws_iam_role_policy.execution,
     aws_iam_role_policy.task,
     aws_vpc_security_group_egress_rule.tls,

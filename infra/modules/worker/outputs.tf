@@ -99,8 +99,19 @@ output "relay_task_policy" {
 }
 
 output "migrate_tasks" {
-  description = "Inputs for `aws ecs run-task --cli-input-json` that run `hookgate migrate`, keyed by `worker` and, with a relay, `relay`. The worker's task also turns the backlog on."
+  description = "Inputs for `aws ecs run-task --cli-input-json` that run `hookgate migrate`, keyed by `worker` and, with a relay, `relay`. The worker's task also migrates the parking table, the history and the control store."
   value       = local.migrate_tasks
+
+  # These tasks can start before the services exist.
+  depends_on = [
+    aws_iam_role_policy.execution,
+    aws_iam_role_policy.task,
+    aws_vpc_security_group_egress_rule.tls,
+    aws_vpc_security_group_egress_rule.proxy,
+    aws_vpc_security_group_egress_rule.database,
+    aws_vpc_security_group_egress_rule.database_group,
+    module.egress,
+  ]
 }
 
 output "needed_variables" {
@@ -114,7 +125,7 @@ output "alarm_names" {
 }
 
 output "max_age_seconds" {
-  description = "`retry.max_age` in seconds. While the backlog is off, the queue must retain messages for longer than this."
+  description = "`retry.max_age` in seconds."
   value       = module.max_age.seconds
 
   precondition {

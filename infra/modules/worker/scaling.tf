@@ -29,7 +29,6 @@ locals {
 
   in_flight_inputs = {
     in_flight = { name = "hookgate_worker_in_flight", stat = "Average" }
-    backlog   = { name = "hookgate_worker_backlog_enabled", stat = "Minimum" }
     failures  = { name = "hookgate_worker_parking_failures_total", stat = "Sum" }
   }
 }
@@ -105,12 +104,12 @@ resource "aws_appautoscaling_policy" "in_flight" {
         }
       }
 
-      # While the backlog is off or the parking table fails, events that cannot be delivered keep their slots, and would
-      # fill every new worker too. The result is then 0, which leaves scaling to the CPU.
+      # While the parking table fails, events that cannot be delivered keep their slots, and would fill every new worker
+      # too. The result is then 0, which leaves scaling to the CPU.
       metrics {
         id          = "used"
         label       = "Percentage of the slots in use"
-        expression  = "IF(failures > 0, 0, 100 * backlog * in_flight / ${local.max_in_flight})"
+        expression  = "IF(failures > 0, 0, 100 * in_flight / ${local.max_in_flight})"
         return_data = true
       }
     }

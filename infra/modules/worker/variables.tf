@@ -560,7 +560,7 @@ variable "queue" {
 }
 
 variable "retry" {
-  description = "Retry settings (see `[retry]` in docs/reference/configuration.md). While the backlog is off, the queue must retain messages for longer than `max_age`, which is 3 days by default."
+  description = "Retry settings (see `[retry]` in docs/reference/configuration.md). `max_age` is 3 days by default."
   type = object({
     attempts = optional(number)
     first    = optional(string)
@@ -673,4 +673,10 @@ variable "tags" {
   description = "Tags for all resources."
   type        = map(string)
   default     = {}
+}
+
+variable "after" {
+  description = "The ECS service is created or updated only when this value is available. Pass the output `completed` of modules/migration."
+  type        = string
+  default     = null
 }

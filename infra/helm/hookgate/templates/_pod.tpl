@@ -8,6 +8,11 @@ in `root`, the name of the component in `role`, and the component's values in `v
 {{ contains "hookgate" .Release.Name | ternary .Release.Name (printf "%s-hookgate" .Release.Name) | trunc 55 | trimSuffix "-" }}
 {{- end -}}
 
+{{/* Takes only the chart's context. */}}
+{{- define "hookgate.image" -}}
+{{ printf "%s:%s" .Values.image.repository .Values.image.tag | quote }}
+{{- end -}}
+
 {{- define "hookgate.roleName" -}}
 {{ include "hookgate.name" .root }}-{{ .role }}
 {{- end -}}
@@ -34,7 +39,7 @@ annotations: {{- toYaml . | nindent 2 }}
 {{- end }}
 {{- end -}}
 
-{{/* Also takes the name of the ConfigMap in `configMap`. */}}
+{{/* Also takes the name of the ConfigMap in `configMap`. Ends with `volumes`, so that the caller can add some. */}}
 {{- define "hookgate.pod" -}}
 serviceAccountName: {{ include "hookgate.roleName" . }}
 automountServiceAccountToken: false
@@ -82,7 +87,7 @@ volumes:
 
 {{- define "hookgate.container" -}}
 name: {{ .role }}
-image: {{ printf "%s:%s" .root.Values.image.repository .root.Values.image.tag | quote }}
+image: {{ include "hookgate.image" .root }}
 imagePullPolicy: {{ .root.Values.image.pullPolicy }}
 {{- with .root.Values.env }}
 env: {{- toYaml . | nindent 2 }}
