@@ -16,10 +16,14 @@ OPTIMIZED := $(TARGET)/$(BENCH_PROFILE)
 BINDINGS := --locked --manifest-path scripts/bindings/Cargo.toml --target-dir $(TARGET)
 # The benchmark of log libraries, which is a separate workspace.
 LOGS := --locked --manifest-path tests/bench/logs/Cargo.toml --target-dir $(TARGET)/bench/logs
+# The latest release, 0.4.0, from which upgrade-check upgrades. It is built unless RELEASED_HOOKGATE names its program.
+RELEASED_COMMIT := 2cf7a972
+RELEASED_SOURCE := $(TARGET)/released/$(RELEASED_COMMIT)
+RELEASED_HOOKGATE ?= $(RELEASED_SOURCE)/target/debug/hookgate
 
 .PHONY: help setup backends build plugins bindings languages demo demo-fleet console story shop docs test-programs test test-backends \
-	test-console test-freshness test-scripts test-warehouses install-check chaos model fuzz bench bench-compare bench-stages bench-logs \
-	lint lint-docs lint-bindings lint-workflows lint-logs deny \
+	test-console test-freshness test-scripts test-warehouses install-check upgrade-check chaos model fuzz bench bench-compare \
+	bench-stages bench-logs lint lint-docs lint-bindings lint-workflows lint-logs deny \
 	infra-check infra-plans infra-docs infra-image infra-helm infra-e2e package package-check package-machine clean clean-cache
 
 help: ## List the targets
@@ -103,6 +107,16 @@ test-warehouses: build ## Run the printed Snowflake statements in an emulator, a
 
 install-check: setup ## Install Hookgate with `cargo install --git`, and send an event through one process and through two
 	@$(CACHED) scripts/check-install.sh
+
+upgrade-check: backends build $(RELEASED_HOOKGATE) ## Upgrade fleets of the latest release under load, and restore PostgreSQL dumps: RELEASED_HOOKGATE=program skips that release's build
+	@scripts/upgrade_fleet.py $(RELEASED_HOOKGATE)
+
+# The release has its own target directory, because cargo would mistake one tree's crates for the other's.
+$(RELEASED_SOURCE)/target/debug/hookgate: | setup
+	@mkdir -p $(RELEASED_SOURCE)
+	git archive --output $(RELEASED_SOURCE).tar $(RELEASED_COMMIT)
+	tar --extract --file $(RELEASED_SOURCE).tar --directory $(RELEASED_SOURCE)
+	cd $(RELEASED_SOURCE) && env -u CARGO_TARGET_DIR cargo build --locked -p hookgate --bin hookgate
 
 package: setup ## Build a .tar.gz and a .deb for this machine, with their checksums, into target/package (fully optimized)
 	@infra/package/version.sh

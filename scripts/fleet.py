@@ -71,7 +71,7 @@ class Event:
     repository: int
     number: int
 
-    def send(self, port: int, secret: str) -> tuple[int, bytes]:
+    def send(self, port: int, secret: str, source: str = "acme/github") -> tuple[int, bytes]:
         body = json.dumps({"repository": {"id": self.repository}, "number": self.number}).encode()
         headers = {
             "Content-Type": "application/json",
@@ -79,7 +79,7 @@ class Event:
             "X-GitHub-Delivery": f"push-{self.repository}-{self.number}",
             "X-Hub-Signature-256": "sha256=" + hmac.new(secret.encode(), body, "sha256").hexdigest(),
         }
-        return request(port, "/in/acme/github", body, headers)
+        return request(port, f"/in/{source}", body, headers)
 
 
 @dataclass(frozen=True)

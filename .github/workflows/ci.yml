@@ -30,6 +30,8 @@ jobs:
       - uses: actions/checkout@v6.0.2
         with:
           persist-credentials: false
+          # `.ci/run full` builds the previous release from its commit.
+          fetch-depth: ${{ github.ref_type == 'tag' && '0' || '1' }}
       - name: Check that the tag matches the version
         if: github.ref_type == 'tag'
         run: |

@@ -19,7 +19,8 @@ from step_inputs import read_inputs
 CI = SCRIPTS.parent / ".ci"
 SLOW_STEPS = set(tomllib.loads((CI / "inputs.toml").read_text())["steps"])
 ALWAYS = {"setup", "backends", "lint", "test-programs", "test", "test-backends", "demo"}
-TARGETS = " ".join(ALWAYS | SLOW_STEPS | {"clean", "chaos"})
+FULL = ALWAYS | SLOW_STEPS | {"clean", "chaos", "upgrade-check"}
+TARGETS = " ".join(FULL)
 MAKEFILE = f"""
 .PHONY: {TARGETS}
 {TARGETS}:
@@ -64,7 +65,7 @@ class Skipping(unittest.TestCase):
         self.assertEqual((set(ran), ran[-1]), (ALWAYS, "demo"))
         for step in SLOW_STEPS:
             self.assertRegex(self.printed, rf"{step} +skipped: its \d+ inputs are unchanged since it passed at ")
-        self.assertEqual(set(self.ci("full")), ALWAYS | SLOW_STEPS | {"clean", "chaos"})
+        self.assertEqual(set(self.ci("full")), FULL)
         self.assertIn("skipped: ", self.check())
 
     def test_every_kind_of_change_is_found_and_named(self):
