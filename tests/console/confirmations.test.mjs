@@ -303,7 +303,7 @@ scenario('the question for a skip names the later events that the routes drop', 
   await sample.api('DELETE', 'tenants/acme/routes/all');
   await sendAll(sample, ['a1', 'a2', 'a3']);
   await untilParked(sample, 3);
-  await sample.api('PUT', 'tenants/acme/routes/all', { to: [] });
+  await sample.api('PUT', 'tenants/acme/routes/all', { type: 'hmac.other', to: ['app'] });
   await signInAs();
   await open(KEY_PAGE);
   assert.match(await ask(page, 'Skip'), /The current routes then drop 2 events/);

@@ -176,19 +176,19 @@ async fn events_without_a_route_count_only_if_the_new_routes_drop_them() {
     client
         .expect("DELETE tenants/acme/routes/all", json!({}), 204)
         .await;
-    for id in ["k1", "f1", "k2"] {
+    for id in ["u1", "k1", "f1", "k2"] {
         send_typed(&gateway, id).await;
     }
-    client.until_parked("acme", 3).await;
+    client.until_parked("acme", 4).await;
     assert_eq!(rerouting(client).await, Value::Null);
 
-    client
-        .create(
-            "acme/routes/all",
-            json!({ "to": ["app"], "when": "body.note == 'k'" }),
-        )
-        .await;
-    let expected = json!([{ "type": "hmac.f", "count": 1, "first": "f1" }]);
+    // The key stays parked, because its first event still has no route.
+    let route = json!({ "type": ["hmac.k", "hmac.f"], "to": ["app"], "when": "body.note == 'k'" });
+    client.create("acme/routes/all", route).await;
+    let expected = json!([
+        { "type": "hmac.u", "count": 1, "first": "u1" },
+        { "type": "hmac.f", "count": 1, "first": "f1" },
+    ]);
     assert_eq!(rerouting(client).await, expected);
     let output = site.run("parked skip --all --dry-run", 0).await;
     assert_contains(&output, "would drop 1 event of acme.orders.a: type hmac.f");

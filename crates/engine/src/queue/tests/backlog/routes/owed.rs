@@ -44,7 +44,7 @@ async fn store_owed_event(fleet: &Fleet, place: &str) {
 }
 
 /// `steps` begins with the place of the owed event and the first routes. A further step is routes, `retry`, `none` for no routes,
-/// `drop` for `to = []`, or `returns` for routes that last only until the key has resumed. `pause` and `resume`
+/// `drop` for `to = []`, or `continued` if a worker with other routes lets the key continue. `pause` and `resume`
 /// concern the tenant, and `reject` makes `b` fail once. Returns the events of `a`, `b` and `c`, and the number of parked events.
 async fn run_steps(steps: &str) -> ([String; 3], u64) {
     let names = ["a", "b", "c"];
@@ -65,12 +65,10 @@ async fn run_steps(steps: &str) -> ([String; 3], u64) {
                     "retry" => {
                         drop(run_command(&*fleet.rig.parking, CommandKind::Retry, None).await);
                     }
-                    "returns" => {
-                        fleet.reload(work, route_all_to("a+b"));
+                    "continued" => {
                         let backlog = &work.backlog.backlog;
                         let mut key = backlog.open("e", "a+b/(held)").await.unwrap();
                         key.resume_held(|_| true).await.unwrap();
-                        continue;
                     }
                     "pause" => set_mode(work, TenantMode::Hold),
                     "resume" => set_mode(work, TenantMode::Deliver),
@@ -126,7 +124,7 @@ async fn only_a_retry_reroutes_or_drops_an_event_that_lost_its_route() {
 
 #[tokio::test(start_paused = true)]
 async fn an_automatic_retry_drops_no_event_after_the_routes_change() {
-    assert_outcome("parked b returns drop", ["", "", ""], 2).await;
+    assert_outcome("parked b drop continued", ["", "", ""], 2).await;
 }
 
 #[tokio::test(start_paused = true)]
