@@ -87,6 +87,22 @@ fn builder() -> Builder {
     builder
 }
 
+/// Adds an empty commit, so that the last two commits have the same content.
+///
+/// After a kill, redb treats damage to the last commit as a torn write, and silently uses the previous commit. A two-phase commit
+/// would cost the same second sync, and still depend on one bit of the header that has no checksum.
+fn repeat_commit(database: &redb::Database, path: &Path) -> Result<(), ParkingError> {
+    let length = || path.metadata().map(|file| file.len()).ok();
+    loop {
+        let before = length();
+        database.begin_write()?.commit()?;
+        // A commit that shortens the file can cut off pages of the previous one.
+        if length() >= before {
+            return Ok(());
+        }
+    }
+}
+
 fn has_no_keys_or_progress(transaction: &ReadTransaction) -> Result<bool, ParkingError> {
     Ok(transaction.open_table(BACKLOG_KEYS)?.is_empty()?
         && transaction.open_table(PROGRESS)?.is_empty()?)
@@ -257,9 +273,7 @@ impl ParkingFile {
         self.transact_with(true, change)
     }
 
-    /// Runs one durable transaction. After a kill, redb treats damage to the last commit as a torn write, and silently uses the
-    /// previous commit. `prevents_rollback` adds an empty commit, so that both have the change. A two-phase commit would cost the
-    /// same second sync, and still depend on one bit of the header that has no checksum.
+    /// Runs one durable transaction. `prevents_rollback` adds [`repeat_commit`].
     pub fn transact_with<T>(
         &self,
         prevents_rollback: bool,
@@ -277,7 +291,7 @@ impl ParkingFile {
             let result = change(&transaction)?;
             transaction.commit()?;
             if prevents_rollback {
-                database.begin_write()?.commit()?;
+                repeat_commit(database, &self.path)?;
             }
             let is_empty = opening
                 .begin_read()
@@ -343,8 +357,7 @@ impl ParkingFile {
             let transaction = database.begin_write()?;
             copy(&self.call(OpenFile::begin_read)?, &transaction)?;
             transaction.commit()?;
-            // See `transact_with`.
-            database.begin_write()?.commit()?;
+            repeat_commit(&database, &temporary_path)?;
             self.ensure_not_unlinked()?;
             self.switch_to(database, &temporary_path, &path)
                 .map_err(unusable_error)

@@ -117,10 +117,7 @@ async fn damage_to_the_header_after_a_kill_does_not_roll_back_an_event() {
         bytes[offset] ^= 1;
         let killed = tempfile::tempdir().unwrap();
         std::fs::write(killed.path().join("parking.redb"), bytes).unwrap();
-        match FileParking::open(killed.path()) {
-            Ok(reopened) => assert_eq!(ids(&reopened, "a").await, ["latest"], "{offset}"),
-            // The last commit may have shortened the file, which makes the other slot unusable.
-            Err(error) => assert!(matches!(error, ParkingError::Damaged(_)), "{error}"),
-        }
+        let reopened = FileParking::open(killed.path()).unwrap();
+        assert_eq!(ids(&reopened, "a").await, ["latest"], "{offset}");
     }
 }
