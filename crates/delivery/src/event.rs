@@ -95,6 +95,12 @@ impl Event {
         self.attribute(attribute::SOURCE).unwrap_or("?")
     }
 
+    /// Returns the names of the event's tenant and source, even if its context cannot be read. Both are empty if it names none.
+    pub fn tenant_and_source(&self) -> (&str, &str) {
+        let path = self.source().trim_start_matches('/');
+        path.split_once('/').unwrap_or_default()
+    }
+
     /// Returns the event's type, or `?` if the attribute is missing.
     pub fn kind(&self) -> &str {
         self.attribute(attribute::TYPE).unwrap_or("?")

@@ -53,7 +53,6 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use super::fair_budget::{Excess, FairBudget};
-use super::live_routing::source_of;
 use super::shared_message::{SharedMessage, WeakMap};
 use crate::limits::Limits;
 
@@ -153,7 +152,7 @@ impl BacklogRuntime {
         // Each entry lists the destinations twice, with quotes and commas.
         let names: usize = destinations.iter().map(|name| 2 * (name.len() + 3)).sum();
         let bytes = (event.size() + names) as u64 * destinations.len() as u64;
-        check(source_of(event).0, bytes)
+        check(event.tenant_and_source().0, bytes)
     }
 
     fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {

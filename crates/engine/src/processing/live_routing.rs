@@ -32,15 +32,6 @@ use crate::routing::{ActiveDestination, Routing};
 /// Applies the current settings of the named tenant. The result is `false` if they cannot be read.
 pub type TenantRefresh = Box<dyn Fn(String) -> BoxFuture<'static, bool> + Send + Sync>;
 
-/// Returns the names of an event's tenant and source.
-pub(crate) fn source_of(event: &Event) -> (&str, &str) {
-    event
-        .source()
-        .trim_start_matches('/')
-        .split_once('/')
-        .unwrap_or_default()
-}
-
 /// The routing of a running worker, which reloads and the management API replace.
 pub struct LiveRouting<D> {
     pub(crate) current: ArcSwap<Routing<D>>,
@@ -113,7 +104,7 @@ impl<D: Deliver> LiveRouting<D> {
         event: &Event,
         backlog: Option<&str>,
     ) -> Option<TenantMode> {
-        let (tenant, source) = source_of(event);
+        let (tenant, source) = event.tenant_and_source();
         let is_unrouted = backlog.is_none_or(is_held_backlog);
         if let Some(pending) = self.pending_reload.get()
             && is_unrouted
@@ -262,14 +253,14 @@ impl<D: Deliver> LiveRouting<D> {
     }
 
     pub(crate) fn has_route(&self, event: &Event) -> bool {
-        let (tenant, source) = source_of(event);
+        let (tenant, source) = event.tenant_and_source();
         self.load().has_route(tenant, source, event.kind())
     }
 
     /// Returns whether to skip an event. The caller has refreshed the routes through [`Self::tenant_mode`]. If the event has
     /// reached any destination in `done`, earlier routes may have selected others too.
     pub(crate) fn should_skip(&self, event: &Event, done: &[String]) -> bool {
-        let (tenant, source) = source_of(event);
+        let (tenant, source) = event.tenant_and_source();
         let routing = self.load();
         // A worker that lacks the settings with which the event was accepted may lack its route.
         let has_settings = |version| match routing.tenant(tenant) {

@@ -13,7 +13,6 @@ use hookgate_delivery::parking::backlog::record::{FailureHistory, SavedRetries};
 use hookgate_delivery::parking::{FailureRecord, ParkingError};
 use serde::Deserialize;
 
-use super::live_routing::source_of;
 use crate::routing::tenant::held_backlog;
 
 /// How long an event had been failing. Times are in milliseconds.
@@ -45,7 +44,7 @@ pub(crate) async fn read(
     let now = wall_ms();
     let snapshot = backlog.snapshot.load();
     let history = |age: &StoredAge| {
-        let paused = [&age.destination, &held_backlog(source_of(event).0)]
+        let paused = [&age.destination, &held_backlog(event.tenant_and_source().0)]
             .map(|name| snapshot.settings.pause(name).total(now));
         let age_ms = age.age_ms + age.at.map_or(0, |at| now.saturating_sub(at));
         FailureHistory {

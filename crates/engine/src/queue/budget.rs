@@ -10,7 +10,6 @@ use hookgate_delivery::event::Event;
 use tokio::sync::Notify;
 
 use crate::limits::Limits;
-use crate::processing::live_routing::source_of;
 use crate::telemetry::Telemetry;
 
 /// The maximum size of an SQS message. A requested message is assumed to be this large until it arrives.
@@ -131,7 +130,7 @@ impl InFlightBudget {
 
     pub fn track_in_flight(self: &Arc<Self>, event: Event) -> InFlightEvent {
         let Holdings { total, tenants } = &mut *self.usage();
-        let name = source_of(&event).0;
+        let name = event.tenant_and_source().0;
         let tenant = match tenants.get_mut(name) {
             Some(tenant) => tenant,
             None => tenants.entry(name.to_owned()).or_default(),
@@ -151,7 +150,7 @@ impl InFlightBudget {
 impl Drop for InFlightEvent {
     fn drop(&mut self) {
         let Holdings { total, tenants } = &mut *self.budget.usage();
-        let name = source_of(&self.event).0;
+        let name = self.event.tenant_and_source().0;
         for usage in std::iter::once(total).chain(tenants.get_mut(name)) {
             usage.events -= 1;
             usage.bytes -= self.event.size();

@@ -19,7 +19,7 @@ use tokio::time::sleep;
 
 use super::budget::InFlightBudget;
 use crate::limits::Limits;
-use crate::processing::live_routing::{LiveRouting, source_of};
+use crate::processing::live_routing::LiveRouting;
 use crate::processing::queue_switches::QueueSwitches;
 use crate::routing::moves::{QueueMove, QueueMoves};
 
@@ -67,7 +67,9 @@ impl ReceiveLog {
         recent.has_failed |= pulled.is_none();
         for Pulled { event, .. } in pulled.unwrap_or_default() {
             recent.oldest = recent.oldest.into_iter().chain(event.received_at()).min();
-            recent.tenants.insert(source_of(event).0.to_owned());
+            recent
+                .tenants
+                .insert(event.tenant_and_source().0.to_owned());
         }
     }
 

@@ -25,7 +25,6 @@ use hookgate_parking::file::FileParking;
 use tokio::sync::Notify;
 
 use super::*;
-use crate::processing::live_routing::source_of;
 use crate::processing::testing::destination;
 use crate::routing::Routing;
 use crate::routing::route::Route;
@@ -92,7 +91,9 @@ impl FakeBroker {
         let waiting_events = std::mem::take(&mut state.waiting);
         for event in waiting_events {
             if pulled_events.len() == max.min(10)
-                || skipped.iter().any(|tenant| tenant == source_of(&event).0)
+                || skipped
+                    .iter()
+                    .any(|tenant| tenant == event.tenant_and_source().0)
                 || busy_groups.iter().any(|group| group == event.group())
             {
                 state.waiting.push(event);

@@ -48,10 +48,13 @@ impl HeldEvent {
         failed: Option<FailureRecord>,
     ) -> Self {
         let record = records.iter().find(|record| record.is_held()).cloned();
-        // An event that cannot be read has no tenant.
-        let route = Received::read_unresolved(&event.unverified_message())
-            .map(|received| EntryRoute::of(&received))
-            .unwrap_or_default();
+        let route = match Received::read_unresolved(&event.unverified_message()) {
+            Ok(received) => EntryRoute::of(&received),
+            Err(_) => EntryRoute {
+                tenant: event.tenant_and_source().0.to_owned(),
+                ..EntryRoute::default()
+            },
+        };
         let id = record.as_ref().map_or_else(
             || BacklogId::new(event.group(), &held_backlog(&route.tenant)),
             |record| record.id.clone(),

@@ -15,7 +15,6 @@ use hookgate_delivery::{failpoint, guard};
 
 use super::BacklogWorker;
 use crate::processing::fair_budget::Demand;
-use crate::processing::live_routing::source_of;
 use crate::processing::report::report_parked;
 use crate::processing::{WorkError, WorkLease};
 
@@ -139,7 +138,7 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
         let kept_event = self.work.store().keep_body(event, lease).await?;
         let demand = Demand::unshared(event.size());
         let _memory = (self.runtime.writing)
-            .acquire(source_of(event).0, "", demand)
+            .acquire(event.tenant_and_source().0, "", demand)
             .await;
         let mut held = HeldEvent::new(
             kept_event.into_owned(),

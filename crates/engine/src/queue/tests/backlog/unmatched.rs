@@ -101,6 +101,16 @@ async fn a_key_that_an_unreadable_message_has_parked_waits_for_an_operator() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn an_unreadable_message_counts_against_the_limits_of_its_tenant() {
+    let fleet = fleet(routes_for_type("*"));
+    let unreadable = sample("e", "foreign", 101).with("\"v\":1", "\"v\":\"none\"");
+    fleet.rig.queue.send(unreadable);
+    fleet.run_scenario(async |_| sleep(seconds(5)).await).await;
+    let usage = fleet.rig.parking.backlog().usage().await.unwrap();
+    assert_eq!(usage.0["acme"].parked_events, 1);
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_foreign_message_is_parked_although_another_key_has_its_deduplication_id() {
     let fleet = fleet(routes_for_type("*"));
     let foreign = |key| {
