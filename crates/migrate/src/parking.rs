@@ -40,13 +40,17 @@ pub async fn is_current(parking: &AnyParking) -> Result<bool, ParkingError> {
 }
 
 /// Returns whether a worker can use a shared store, because it is current or has nothing to convert. Changes nothing.
+///
+/// Fails if an old worker has parked keys in a current store.
 pub async fn is_usable(parking: &AnyParking) -> Result<bool, ParkingError> {
     let store = &*parking.backlog_store();
-    Ok(is_current(parking).await?
-        || (backlog_on::is_done(store).await?
-            && old_keys::is_done(parking).await?
-            && incidents::is_done(store).await?
-            && handovers::outdated_keys(store, drop).await?.is_empty()))
+    if is_current(parking).await? {
+        return old_keys::expect_no_old_keys(parking).await.map(|()| true);
+    }
+    Ok(backlog_on::is_done(store).await?
+        && old_keys::is_done(parking).await?
+        && incidents::is_done(store).await?
+        && handovers::outdated_keys(store, drop).await?.is_empty())
 }
 
 /// Migrates a file, or adopts a shared store that has nothing to convert. Returns `false` if the store needs [`migrate`].
@@ -75,6 +79,8 @@ pub async fn migrate(
     // Gateways of 0.4.0 keep writing incidents until they are replaced, so this also applies to a current store.
     incidents::apply(store).await?;
     if was_current {
+        // A worker of 0.4.0 that was suspended during the migration may have parked keys since.
+        old_keys::apply(parking, progress).await?;
         return Ok(Migrated { from: to, to });
     }
     failpoint::here(AFTER_STEP);

@@ -8,6 +8,7 @@ mod deployment;
 mod dynamodb_items;
 mod kills;
 pub mod migration;
+mod old_keys;
 mod openapi;
 mod record;
 mod remote_store;

@@ -32,7 +32,7 @@ const AUTOMATIC_RETRY_RATE: u32 = 999_999_999;
 
 const EVENTS_PER_LOG_LINE: u64 = 1000;
 
-async fn has_old_keys(parking: &AnyParking) -> Result<bool, ParkingError> {
+pub(super) async fn has_old_keys(parking: &AnyParking) -> Result<bool, ParkingError> {
     Ok(!old_store::keys(parking, "").await?.is_empty())
 }
 

@@ -28,7 +28,7 @@ const KEYS_PER_PAGE: u8 = 32;
 /// The number of events that are read at a time. Each can have 1 MiB.
 const EVENTS_PER_PAGE: u8 = 8;
 
-/// Returns the next keys after `after`, in order.
+/// Returns the next keys after `after`, in order. A key whose state cannot be read is parked.
 pub(super) async fn keys(
     parking: &AnyParking,
     after: &str,
@@ -52,10 +52,11 @@ pub(super) async fn keys(
                     .open_table(KEYS)?
                     .range::<&str>((Excluded(&*after), Unbounded))?;
                 let keys = rows.take(KEYS_PER_PAGE.into()).map(|row| {
-                    let (name, key) = row?;
+                    let (name, stored) = row?;
+                    let stored = serde_json::from_slice(stored.value());
                     Ok((
                         name.value().to_owned(),
-                        serde_json::from_slice(key.value())?,
+                        stored.unwrap_or(key(false, 0, 0, false)),
                     ))
                 });
                 keys.collect()
@@ -80,9 +81,10 @@ pub(super) async fn keys(
                 table.partition_query_after("keys", Some(after).filter(|it| !it.is_empty()));
             let items = table.query_items(query, KEYS_PER_PAGE.into()).await?;
             let keys = items.iter().map(|item| {
-                let is_retried = read(item, "state", as_text)? == "retry";
-                let [since, rate] = ["since", "rate"].map(|name| read(item, name, as_number));
-                let key = key(is_retried, since?, rate?, is_true(item, "shares_rate"));
+                let is_retried = matches!(read(item, "state", as_text), Ok("retry"));
+                let [since, rate] =
+                    ["since", "rate"].map(|name| read(item, name, as_number).unwrap_or(0));
+                let key = key(is_retried, since, rate, is_true(item, "shares_rate"));
                 Ok((read(item, "sk", as_text)?.to_owned(), key))
             });
             keys.collect()
@@ -202,7 +204,7 @@ fn decode(key: &str, position: &str, stored: &[u8]) -> ParkedEvent {
 }
 
 /// The attribute `state` of an event's first item.
-#[derive(Deserialize)]
+#[derive(Default, Deserialize)]
 struct EventState {
     parked_at: u64,
     failed: Option<FailureRecord>,
@@ -215,23 +217,34 @@ async fn assemble(
     head: &Item,
 ) -> Result<ParkedEvent, ParkingError> {
     let position = read(head, "sk", as_text)?.trim_start_matches("e#");
-    let mut stored = read(head, "event", as_bytes)?.to_vec();
-    for part in 1..read(head, "parts", as_number)? {
-        let at = primary_key(&format!("key#{key}"), &format!("p#{position}#{part:03}"));
-        let item = table.get(at).await?.unwrap_or_default();
-        stored.extend_from_slice(read(&item, "event", as_bytes)?);
+    let mut stored = Vec::new();
+    let mut append = |item: &Item| {
+        let part = read(item, "event", as_bytes);
+        part.map(|part| stored.extend_from_slice(part)).is_ok()
+    };
+    let parts = read(head, "parts", as_number).unwrap_or(u64::MAX);
+    let mut count = u64::from(append(head));
+    while count < parts {
+        let at = primary_key(&format!("key#{key}"), &format!("p#{position}#{count:03}"));
+        if !table.get(at).await?.is_some_and(|item| append(&item)) {
+            break;
+        }
+        count += 1;
     }
-    let state: EventState = serde_json::from_str(read(head, "state", as_text)?)?;
+    // Without its state, an event goes again to the destinations that already have it.
+    let state: EventState = (read(head, "state", as_text).ok())
+        .and_then(|json| serde_json::from_str(json).ok())
+        .unwrap_or_default();
     let unpack = || {
-        let (json, body) = split_body(checksum::verified(&stored)?)?;
-        let body = body.to_owned();
-        Ok::<_, ParkingError>(Event {
-            body,
-            ..serde_json::from_slice(json)?
+        let (json, body) = split_body(checksum::verified(&stored).ok()?).ok()?;
+        Some(Event {
+            body: body.to_owned(),
+            ..serde_json::from_slice(json).ok()?
         })
     };
-    let event =
-        unpack().unwrap_or_else(|_| placeholder(damaged::salvage(&stored), key, position, &stored));
+    // Events of 0.2.0 have no checksum that would reveal a missing part.
+    let event = (unpack().filter(|_| count == parts))
+        .unwrap_or_else(|| placeholder(damaged::salvage(&stored), key, position, &stored));
     Ok(ParkedEvent {
         failed: event.is_damaged().then(damaged::failure).or(state.failed),
         event,

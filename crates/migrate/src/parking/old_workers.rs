@@ -1,7 +1,7 @@
 //! Finds out whether a worker of an earlier release is using a shared parking store.
 //!
 //! Those workers leave no sign while they are idle. But each of them polls for parked keys that are marked for retry, and leases
-//! one before it finds that it has no events. So the probe is such a key. Current workers ignore a store that has yet to be migrated.
+//! one before it finds that it has no events. So the probe is such a key. Current workers never lease one.
 
 use std::time::Duration;
 
@@ -16,6 +16,9 @@ use hookgate_postgres::{Database, Purpose, STATEMENT_TIMEOUT, with_timeout};
 use hookgate_process::failpoint;
 use tokio::time::sleep;
 
+use super::is_current;
+use super::old_keys::has_old_keys;
+
 /// No event has this ordering key.
 const PROBE_KEY: &str = "(migration)";
 
@@ -25,12 +28,13 @@ async fn wait_for_workers() {
     sleep(failpoint::timer("worker-probe", Duration::from_secs(3))).await;
 }
 
-/// Returns whether a store has yet to be migrated, and a worker reacts to a probe. One that is suspended or cut off does not.
+/// Returns whether a store has something to migrate, and a worker reacts to a probe. One that is suspended or cut off does not.
 pub async fn has_old_worker(parking: &AnyParking) -> Result<bool, ParkingError> {
     match parking {
         AnyParking::File(_) => Ok(false),
         AnyParking::Table(table) => {
-            Ok(!super::is_current(parking).await? && probe_table(table).await?)
+            let is_outdated = !is_current(parking).await? || has_old_keys(parking).await?;
+            Ok(is_outdated && probe_table(table).await?)
         }
         AnyParking::Database(store) => {
             let limit = STATEMENT_TIMEOUT * 3;
@@ -52,7 +56,8 @@ async fn probe_database(database: &Database) -> Result<bool, Failure> {
     };
     if finds_row("SELECT WHERE to_regclass('{schema}.parked_keys') IS NULL").await?
         || (finds_row("SELECT WHERE to_regclass('{schema}.backlog_settings') IS NOT NULL").await?
-            && finds_row("SELECT FROM {schema}.backlog_settings WHERE name = 'format'").await?)
+            && finds_row("SELECT FROM {schema}.backlog_settings WHERE name = 'format'").await?
+            && !finds_row("SELECT FROM {schema}.parked_keys LIMIT 1").await?)
     {
         return Ok(false);
     }

@@ -181,6 +181,7 @@ impl<D: Deliver> WorkerInstance<D> {
     fn watch_stores(&self, tasks: &mut JoinSet<()>) {
         let parking = || Arc::clone(&self.work.parking);
         if self.parking.directory().is_none() {
+            tasks.spawn(parking_format::watch(parking()));
             tasks.spawn(lost_stores::watch_parking(
                 parking(),
                 Arc::clone(&self.work.telemetry),

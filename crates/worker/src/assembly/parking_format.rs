@@ -1,11 +1,15 @@
-//! Keeps a worker from receiving events until its parking store has the current format.
+//! Keeps a worker from receiving events until its parking store has the current format, and reports later leftovers.
 
+use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
+use std::time::Duration;
 
 use hookgate_delivery::broker::RETRY_DELAY;
 use hookgate_delivery::log_target;
+use hookgate_delivery::parking::ParkingError;
 use hookgate_engine::telemetry::Telemetry;
+use hookgate_migrate::parking::old_keys::expect_no_old_keys;
 use hookgate_parking::any::AnyParking;
 use tokio::time::sleep;
 
@@ -42,5 +46,18 @@ pub(super) async fn wait(
             }
         }
         sleep(RETRY_DELAY).await;
+    }
+}
+
+/// Logs an error every minute while a shared store has keys that only a migration can read. Other keys are still delivered.
+pub(super) async fn watch(parking: Arc<AnyParking>) {
+    loop {
+        if let Err(ParkingError::Unmigrated) = expect_no_old_keys(&parking).await {
+            tracing::error!(target: log_target::WORKER,
+                "an outdated worker has parked keys, whose events are not delivered\n\
+                 hint: stop that worker, and run `hookgate migrate`"
+            );
+        }
+        sleep(Duration::from_mins(1)).await;
     }
 }

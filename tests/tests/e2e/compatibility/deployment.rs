@@ -180,6 +180,10 @@ impl Deployment {
         started.expect("the worker starts")
     }
 
+    pub fn worker_log(&self) -> String {
+        fs::read_to_string(self.directory.path().join("worker.log")).expect("a log")
+    }
+
     /// Sends the event `CUSTOMER-NUMBER`, whose ordering key is the customer.
     pub async fn send(&self, id: &str) -> Response {
         let (customer, _) = id.split_once('-').expect("a customer");
@@ -237,6 +241,21 @@ impl Deployment {
             kills::kill_worker(|| self.command("serve --role worker")).await;
         } else {
             kills::migrate_with_kills(|| self.command("migrate")).await;
+        }
+    }
+
+    /// Runs `migrate` while something polls the parking store as a worker of 0.4.0 does.
+    pub async fn run_migrate_beside_old_worker(&self) -> Output {
+        let old_worker = async {
+            loop {
+                self.remote.poll_as_old_worker().await;
+                tokio::time::sleep(std::time::Duration::from_millis(100)).await;
+            }
+        };
+        let mut migrate = self.command("migrate");
+        tokio::select! {
+            output = migrate.env_remove("FAILPOINT_TIMERS").output() => output.expect("it runs"),
+            never = old_worker => never,
         }
     }
 

@@ -11,7 +11,7 @@ use serde_json::json;
 use tokio::process::Command;
 
 use super::deployment::{Stores, read_json, write_json};
-use super::dynamodb_items;
+use super::dynamodb_items::{self, Item};
 use super::sqs_messages::Queue;
 use crate::remote::site::emulator;
 use crate::worker::create_table;
@@ -135,6 +135,34 @@ impl RemoteStore {
         }
     }
 
+    /// Stores only the fixtures' keys that are parked for all destinations, as a worker of 0.4.0 parks them.
+    pub async fn park_as_old_worker(&self, fixtures: &Path) {
+        match self {
+            Self::DynamoDb { .. } => {
+                let mut items = parking_items(fixtures);
+                items.retain(|item| item["pk"].as_s().is_ok_and(|pk| pk.starts_with("key")));
+                self.put_parking_items(items).await;
+            }
+            Self::Postgres(database) => {
+                let dump = fs::read_to_string(fixtures.join("dump.sql")).expect("a dump");
+                for table in ["parked_keys", "parked_events"] {
+                    let insert = format!("INSERT INTO hookgate.{table} ");
+                    for line in dump.lines().filter(|line| line.starts_with(&insert)) {
+                        database.query(line).await;
+                    }
+                }
+            }
+            Self::None | Self::Redis(_) => panic!("the parking store is a file"),
+        }
+    }
+
+    pub async fn put_parking_items(&self, items: Vec<Item>) {
+        let Self::DynamoDb { client, .. } = self else {
+            panic!("the parking store is not in DynamoDB")
+        };
+        put_items(client, PARKING_TABLE.0, items).await;
+    }
+
     /// Returns the AWS credentials. Every program gets some, so that the SDK never searches for others.
     pub fn environment(&self) -> [(&str, &str); 3] {
         let account = match self {
@@ -216,16 +244,30 @@ impl RemoteStore {
     }
 }
 
+/// Returns the items of the parking table in a directory of fixtures.
+pub fn parking_items(fixtures: &Path) -> Vec<Item> {
+    read_items(&fixtures.join(PARKING_TABLE.1))
+}
+
+fn read_items(file: &Path) -> Vec<Item> {
+    let items = read_json(file);
+    let items = items.as_array().expect("items").iter();
+    items.map(dynamodb_items::from_json).collect()
+}
+
+async fn put_items(client: &aws_sdk_dynamodb::Client, table: &str, items: Vec<Item>) {
+    for item in items {
+        let put = client.put_item().table_name(table).set_item(Some(item));
+        put.send().await.expect("the item is stored");
+    }
+}
+
 async fn load_table(
     client: &aws_sdk_dynamodb::Client,
     (table, file): (&str, &str),
     fixtures: &Path,
 ) {
-    for item in read_json(&fixtures.join(file)).as_array().expect("items") {
-        let put = client.put_item().table_name(table);
-        let put = put.set_item(Some(dynamodb_items::from_json(item)));
-        put.send().await.expect("the item is stored");
-    }
+    put_items(client, table, read_items(&fixtures.join(file))).await;
 }
 
 async fn save_table(

@@ -190,17 +190,7 @@ async fn migrate_changes_nothing_while_a_worker_uses_dynamodb_or_postgres() {
     for store in [Stores::DynamoDb, Stores::Postgres] {
         let deployment = Deployment::start("2cf7a97/backlog-off", store).await;
         deployment.load_parking().await;
-        let old_worker = async {
-            loop {
-                deployment.remote.poll_as_old_worker().await;
-                tokio::time::sleep(std::time::Duration::from_millis(100)).await;
-            }
-        };
-        let mut migrate = deployment.command("migrate");
-        let output = tokio::select! {
-            output = migrate.env_remove("FAILPOINT_TIMERS").output() => output.unwrap(),
-            never = old_worker => never,
-        };
+        let output = deployment.run_migrate_beside_old_worker().await;
         assert_eq!(output.status.code(), Some(75), "{output:?}");
         assert!(output.stdout.is_empty(), "{output:?}");
         let output = deployment.run("parked list", 1).await;

@@ -89,6 +89,16 @@ async fn a_command_moves_the_keys_of_a_file_and_an_automatic_retry_is_not_an_ope
 }
 
 #[tokio::test]
+async fn a_key_whose_state_is_unreadable_stays_parked() {
+    let directory = tempfile::tempdir().unwrap();
+    let parking = open(&directory);
+    park_old_key(&parking, "{").await;
+    apply(&parking, drop).await.unwrap();
+    let key = parking.key("a").await.unwrap().unwrap();
+    assert_eq!((key.state, key.events), (KeyState::Parked, 20));
+}
+
+#[tokio::test]
 async fn a_key_that_was_parked_in_the_held_backlog_gets_the_route_of_its_first_event() {
     let directory = tempfile::tempdir().unwrap();
     let parking = open(&directory);
