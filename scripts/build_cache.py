@@ -25,7 +25,7 @@ WASM_PROFILES = ("release", "wasm32-unknown-unknown/release")
 # Each directory below `target` that cargo builds in, with the profiles to cache.
 BUILDS = {
     ".": ("debug",),
-    "debug/build/plugins": WASM_PROFILES,  # crates/providers/build.rs
+    "debug/build/plugins": WASM_PROFILES,  # crates/plugin/providers/build.rs
     "tmp/plugin-crates": WASM_PROFILES,  # the tests that run `hookgate plugin build`
 }
 # rustc replaces these files and never writes into them, so checkouts can share them as hard links. Cargo and build

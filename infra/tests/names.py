@@ -35,20 +35,20 @@ for name, kind, labels in re.findall(r"^\| `(hookgate_\w+)` \| (\w+) \| ([^|]*) 
 if len(metrics) < 20:
     sys.exit("docs/reference/metrics.md has no table that can be read\nhint: compare this script with it")
 # A metric with labels is told only once it has a series, and so can be missed when that page is made.
-for file in (root / "crates/telemetry/src").glob("*.rs"):
+for file in (root / "crates/base/telemetry/src").glob("*.rs"):
     for name in re.findall(r'\.register(?:_with_unit)?\(\s*"(\w+)"', file.read_text()):
         if not any(re.fullmatch(rf"hookgate_{name}(_seconds|_bytes)?(_total)?", listed) for listed in metrics):
-            problems.append(f"docs/reference/metrics.md lacks `hookgate_{name}`: give it a series in `used` of crates/telemetry/src/tests.rs")
+            problems.append(f"docs/reference/metrics.md lacks `hookgate_{name}`: give it a series in `used` of crates/base/telemetry/src/tests.rs")
 
 # The worker's, from the code: the fields of `metrics!`.
-worker_telemetry = text("crates/engine/src/telemetry.rs")
+worker_telemetry = text("crates/deliver/engine/src/telemetry.rs")
 prefix = re.search(r'Registry::with_prefix\("(\w+)"\)', worker_telemetry).group(1)
 labels_of = {
     name: set(re.findall(r"^    pub (\w+):", body, re.M))
-    for name, body in re.findall(r"struct (\w+Labels) \{\n(.*?)^\}", text("crates/engine/src/telemetry/labels.rs"), re.M | re.S)
+    for name, body in re.findall(r"struct (\w+Labels) \{\n(.*?)^\}", text("crates/deliver/engine/src/telemetry/labels.rs"), re.M | re.S)
 }
 metric_field = re.compile(r"^    (?:pub\S* )?(\w+): (Family<.*>|Counter|Gauge|Histogram)(?: = .*)?,$", re.M)
-declarations = text("crates/engine/src/telemetry/metrics.rs").split("\nmetrics! {")[1]
+declarations = text("crates/deliver/engine/src/telemetry/metrics.rs").split("\nmetrics! {")[1]
 declared = metric_field.findall(declarations)
 if len(declared) != declarations.count("///"):
     sys.exit("the worker registers metrics that cannot be read\nhint: compare this script with the files that it reads")
@@ -68,7 +68,7 @@ for file in (root / "infra/kubernetes").rglob("*.yaml"):
 used_of_worker = {name for name in used if name.startswith(f"{prefix}_")}
 used -= used_of_worker
 same("infra", used, set(metrics), "docs/reference/metrics.md (counters end in _total)")
-same("infra", used_of_worker, set(worker_metrics), "crates/engine/src/telemetry/metrics.rs (counters end in _total)")
+same("infra", used_of_worker, set(worker_metrics), "crates/deliver/engine/src/telemetry/metrics.rs (counters end in _total)")
 
 if len(sys.argv) > 1:
     told = {
@@ -104,28 +104,28 @@ same("the worker's alarms", observed_of_worker, kept_of_worker, "its collector.t
 worker_dashboard = text("infra/modules/observability/dashboard_worker.tf")
 same("the worker's dashboard", set(re.findall(r'"(hookgate_\w+)"', worker_dashboard)), kept_of_worker, "its collector.tf")
 worker_outcomes = set(re.findall(r"`(\w+)`", re.search(r"Counts an event by outcome: (.*)", worker_telemetry)[1]))
-same("dashboard_worker.tf", set(re.findall(r'"(\w+)"', re.search(r"worker_outcomes = (.*)", worker_dashboard)[1])), worker_outcomes, "crates/engine/src/telemetry.rs")
+same("dashboard_worker.tf", set(re.findall(r'"(\w+)"', re.search(r"worker_outcomes = (.*)", worker_dashboard)[1])), worker_outcomes, "crates/deliver/engine/src/telemetry.rs")
 # What an alarm asks for by a label is kept by it: `merge(local.service, { LABEL = … })`.
 for name, label in re.findall(r'"(hookgate_worker_\w+)", "\w+", merge\(local\.service, \{ (\w+) = ', worker_alarms):
     if label not in worker_metrics.get(name, set()):
         problems.append(f"modules/worker/alarms.tf: `{name}` has no label `{label}`")
 
 # Outcomes and steps.
-telemetry = text("crates/telemetry/src/labels.rs")
+telemetry = text("crates/base/telemetry/src/labels.rs")
 names = set(re.findall(r'Self::\w+ => "([a-z-]+)"', telemetry))
 dashboard = text("infra/modules/observability/dashboard.tf")
 for local in ["outcomes", "steps"]:
     listed = re.search(rf"{local}\s*= \[(.*?)\]", dashboard).group(1)
-    same(f"dashboard.tf {local}", set(re.findall(r'"([a-z-]+)"', listed)), names, "crates/telemetry/src/labels.rs")
+    same(f"dashboard.tf {local}", set(re.findall(r'"([a-z-]+)"', listed)), names, "crates/base/telemetry/src/labels.rs")
 same(
     "alarms",
     set(re.findall(r'(?:outcome|step) = "([a-z-]+)"', text("infra/modules/observability/main.tf"))),
     names,
-    "crates/telemetry/src/labels.rs",
+    "crates/base/telemetry/src/labels.rs",
 )
 
 # The Grafana dashboard and the Prometheus alerts.
-results = set(re.findall(r'"([a-z-]+)"', re.search(r"const RESULT_LABELS.*?= \[(.*?)\]", text("crates/engine/src/telemetry/labels.rs"), re.S)[1]))
+results = set(re.findall(r'"([a-z-]+)"', re.search(r"const RESULT_LABELS.*?= \[(.*?)\]", text("crates/deliver/engine/src/telemetry/labels.rs"), re.S)[1]))
 problems += query_names.problems(metrics | worker_metrics, histograms, {"outcome": names | worker_outcomes, "step": names, "result": results})
 
 # Keys of the configuration.
@@ -172,17 +172,17 @@ for module in ["infra", "infra/modules/configuration"]:
 
 # The worker's keys, from the structs that they are read into.
 def keys_of(struct, file):
-    schema = "".join(text(f"crates/schema/src/{name}.rs") for name in ["destination", "merge", "route"])
+    schema = "".join(text(f"crates/base/config/src/schema/{name}.rs") for name in ["destination", "merge", "route"])
     body = re.search(rf"struct {struct} \{{\n(.*?)^ *\}}", text(file) + schema, re.M | re.S).group(1)
     return set(re.findall(r"pub (?:r#)?(\w+):", body))
 
 
 for variable, excluded in [("limits", set()), ("tenant_limits", {"scope"})]:
-    odd = fields(variable, variables) ^ (keys_of("LimitsTable", "crates/schema/src/limits.rs") - excluded)
+    odd = fields(variable, variables) ^ (keys_of("LimitsTable", "crates/base/config/src/schema/limits.rs") - excluded)
     if odd:
         problems.append(f"modules/inputs: the keys of `{variable}` are not those of the code: {sorted(odd)}")
 
-shapes = "crates/worker/src/config/file.rs"
+shapes = "crates/deliver/worker/src/config/file.rs"
 worker_keys = {
     "queue": reference["queue"],
     "queue.sqs": reference["queue.sqs"],
@@ -208,7 +208,7 @@ for file in ["infra/modules/worker/variables.tf", "infra/modules/inputs/variable
     odd = merge_keys ^ set(re.findall(r"(\w+) = ", re.search(r"^ +merge += (.*)", text(file), re.M)[1]))
     if odd:
         problems.append(f"{file}: the keys of `merge` are not those of the code: {sorted(odd)}")
-same("[outbox]", keys_of("Outbox", "crates/worker/src/config/relay/file.rs"), fields("relay", worker_variables), "`relay` in modules/worker")
+same("[outbox]", keys_of("Outbox", "crates/deliver/worker/src/config/relay/file.rs"), fields("relay", worker_variables), "`relay` in modules/worker")
 for variable, section in [("queue", "worker"), ("retry", "retry")]:
     same(f"modules/worker {variable}", fields(variable, worker_variables), worker_keys[section], shapes)
 written = re.search(r"  sections = \{\n(.*?)\n  \}\n", text("infra/modules/worker/configuration.tf"), re.S).group(1)
@@ -218,12 +218,13 @@ for section, body in re.findall(r'^    "?([\w.]+)"? += (.*)', written, re.M):
 for field in ["destinations", "databases", "relay", "routes", "queue", "retry", "thresholds"]:
     if fields(field, worker_variables) != within("worker", field, variables):
         problems.append(f"modules/inputs: `worker.{field}` has other fields than in modules/worker")
-worker_crates = ["delivery", "destinations", "engine", "parking", "postgres", "worker", "worker-aws"]
+worker_crates = ["deliver/backlog", "deliver/policy", "deliver/destinations", "deliver/engine", "deliver/worker", "storage/parking", "storage/postgres-client"]
 sources_of_worker = [file for crate in worker_crates for file in (root / "crates" / crate).rglob("*.rs") if "tests" not in file.parts and file.stem != "tests"]
+sources_of_worker += [file for file in (root / "crates/storage/aws/src").rglob("*.rs") if "src/broker" in str(file)]
 # The statements for sending to a queue are in brokers.tf, and are compared below.
 worker_code = "".join(file.read_text() for file in sources_of_worker if not file.match("destinations/src/sqs.rs"))
 # The variables that set the log filter.
-log_variables = re.findall(r'"(\w+)"', re.search(r"const VARIABLES.*", text("crates/process/src/log/directives.rs"))[0])
+log_variables = re.findall(r'"(\w+)"', re.search(r"const VARIABLES.*", text("crates/base/process/src/log/directives.rs"))[0])
 if not any(f'name = "{name}"' in text("infra/modules/worker/main.tf") for name in log_variables):
     problems.append("modules/worker/main.tf: the worker reads what it logs from another variable")
 
@@ -232,7 +233,7 @@ calls = {
     "dynamodb": {"DeleteItem", "DescribeTable", "DescribeTimeToLive", "GetItem", "PutItem", "UpdateItem"},
     "sqs": {"GetQueueAttributes", "GetQueueUrl", "SendMessage"},
 }
-code = "".join(file.read_text() for file in (root / "crates/aws-backend/src").rglob("*.rs"))
+code = "".join(file.read_text() for file in (root / "crates/storage/aws/src").rglob("*.rs") if "src/broker" not in str(file))
 # `hookgate dev create-tables` is for stand-ins.
 ours = {"create_table", "create_queue", "update_time_to_live"}
 # Only `hookgate claims` scans the table, with the user's own credentials.
@@ -271,7 +272,7 @@ if others:
     problems.append(f"modules/worker: the role has actions of services that the worker does not call: {sorted(others)}")
 if set(re.findall(r'"s3:(\w+)"', role)) != {"PutObject"}:
     problems.append("modules/worker: a stage needs s3:PutObject and no other action")
-made = set(re.findall(r"\.client\(\)\s*\.await\s*\.(\w+)\(\)", text("crates/destinations/src/sqs.rs"))) - {"config"}
+made = set(re.findall(r"\.client\(\)\s*\.await\s*\.(\w+)\(\)", text("crates/deliver/destinations/src/sqs.rs"))) - {"config"}
 allowed = {re.sub(r"(?<!^)([A-Z])", r"_\1", name).lower() for name in re.findall(r'"sqs:(\w+)"', text("infra/modules/worker/brokers.tf"))}
 if made != allowed:
     problems.append(f"the calls of SQS destinations and the actions allowed differ: {sorted(made ^ allowed)}")

@@ -18,7 +18,7 @@ from sqlglot.optimizer.qualify import qualify
 ROOT = Path(__file__).resolve().parents[2]
 HOOKGATE = ROOT / os.environ.get("CARGO_TARGET_DIR", "target") / "debug/hookgate"
 # A Rust test keeps this file equal to the line that the worker stages.
-LINE = json.loads((ROOT / "crates/destinations/src/merge/golden/staged.ndjson").read_text())
+LINE = json.loads((ROOT / "crates/deliver/destinations/src/merge/golden/staged.ndjson").read_text())
 CONFIGURATION = """
 [destinations.lake]
 merge = {{ warehouse = "{warehouse}", stage = "{stage}", table = "raw.events", access_key = "id", secret = "env:SECRET" }}

@@ -8,14 +8,14 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use hookgate_backup::BackupError;
+use hookgate_config_file::admin::token;
+use hookgate_config_file::aws_environment::AwsEnvironment;
+use hookgate_config_file::s3_cache::LastGoodCopy;
+use hookgate_config_file::secret::{ProcessEnvironment, SecretRef};
 use hookgate_history::{HistoryError, HistorySettings};
 use hookgate_listeners::client::{self, ClientError};
 use hookgate_net::address::connectable;
 use hookgate_process::admin::{AdminToken, TokenDirectories};
-use hookgate_settings::admin::token;
-use hookgate_settings::aws_environment::AwsEnvironment;
-use hookgate_settings::s3_cache::LastGoodCopy;
-use hookgate_settings::secret::{ProcessEnvironment, SecretRef};
 use http::StatusCode;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
@@ -52,17 +52,17 @@ pub(super) type Result<T, E = AdminClientError> = std::result::Result<T, E>;
 #[derive(Debug, thiserror::Error)]
 pub(super) enum AdminClientError {
     #[error("{0}")]
-    Config(hookgate_settings::Problems),
+    Config(hookgate_config_file::Problems),
     #[error(transparent)]
     Client(#[from] ClientError),
     #[error(transparent)]
     Backup(#[from] BackupError),
     #[error(transparent)]
-    Recovery(#[from] hookgate_recovery::RecoveryError),
+    Recovery(#[from] hookgate_repair::RecoveryError),
     #[error(transparent)]
     History(#[from] HistoryError),
     #[error(transparent)]
-    Control(#[from] hookgate_control::ControlError),
+    Control(#[from] hookgate_api::ControlError),
     #[error(transparent)]
     Identity(#[from] hookgate_service::stores::IdentityError),
     #[error(
@@ -91,8 +91,8 @@ impl AdminClientError {
     }
 }
 
-impl From<hookgate_settings::Problems> for AdminClientError {
-    fn from(problems: hookgate_settings::Problems) -> Self {
+impl From<hookgate_config_file::Problems> for AdminClientError {
+    fn from(problems: hookgate_config_file::Problems) -> Self {
         Self::Config(problems)
     }
 }
@@ -134,7 +134,8 @@ impl AdminAddress {
         if !connectable(address).ip().is_loopback() {
             return None;
         }
-        let directories = match hookgate_settings::read(&self.config, &AwsEnvironment::default()) {
+        let directories = match hookgate_config_file::read(&self.config, &AwsEnvironment::default())
+        {
             Ok(loaded) => loaded.settings.admin_token_directories,
             Err(_) => TokenDirectories {
                 configuration: Some(".".into()),
@@ -165,7 +166,7 @@ impl AdminAddress {
     /// Loads the settings despite errors in tenants, destinations or routes. Returns `None` if `--admin` was given.
     pub(super) fn running_settings(
         &self,
-    ) -> Result<Option<hookgate_settings::Settings>, AdminClientError> {
+    ) -> Result<Option<hookgate_config_file::Settings>, AdminClientError> {
         if self.admin.is_some() {
             return Ok(None);
         }
@@ -199,18 +200,18 @@ impl AdminAddress {
     /// Loads the gateway's configuration. Returns `None` if `--admin` was given instead.
     pub(super) fn configuration(
         &self,
-    ) -> Result<Option<hookgate_settings::LoadedConfig>, AdminClientError> {
+    ) -> Result<Option<hookgate_config_file::LoadedConfig>, AdminClientError> {
         self.admin.is_none().then(|| self.load()).transpose()
     }
 
-    fn load(&self) -> Result<hookgate_settings::LoadedConfig, AdminClientError> {
-        hookgate_settings::load(&self.config, &running_environment(&self.config))
+    fn load(&self) -> Result<hookgate_config_file::LoadedConfig, AdminClientError> {
+        hookgate_config_file::load(&self.config, &running_environment(&self.config))
             .map_err(AdminClientError::Config)
     }
 
     fn client_from_config(
         &self,
-        loaded: &hookgate_settings::LoadedConfig,
+        loaded: &hookgate_config_file::LoadedConfig,
         mut fetched: AwsEnvironment,
     ) -> Result<AdminClient, AdminClientError> {
         fetched.fetch_secrets(&loaded.settings, &loaded.settings.admin_token);
@@ -242,12 +243,12 @@ fn running_environment(config: &Path) -> AwsEnvironment {
 /// operator needs to reach the process while it rejects a change.
 pub(super) fn load_running_config(
     file: &Path,
-) -> Result<(hookgate_settings::LoadedConfig, AwsEnvironment), hookgate_settings::Problems> {
+) -> Result<(hookgate_config_file::LoadedConfig, AwsEnvironment), hookgate_config_file::Problems> {
     let fetched = running_environment(file);
-    let loaded = hookgate_settings::read(file, &fetched)?;
-    let is_relevant = |problem: &hookgate_settings::Problem| {
+    let loaded = hookgate_config_file::read(file, &fetched)?;
+    let is_relevant = |problem: &hookgate_config_file::Problem| {
         let section = problem.path.keys().first().map(String::as_str);
-        problem.severity == hookgate_settings::Severity::Error
+        problem.severity == hookgate_config_file::Severity::Error
             && !matches!(section, Some("tenants" | "destinations" | "routes"))
     };
     if loaded.problems.iter().any(is_relevant) {
@@ -259,7 +260,7 @@ pub(super) fn load_running_config(
 /// Reads `[history]` from the configuration of a running process, with the secrets of its database.
 pub(super) fn load_history_settings(
     file: &Path,
-) -> Result<Option<HistorySettings>, hookgate_settings::Problems> {
+) -> Result<Option<HistorySettings>, hookgate_config_file::Problems> {
     let (loaded, mut fetched) = load_running_config(file)?;
     fetched.fetch_secrets(&loaded.settings, &loaded.settings.worker.history_secrets);
     loaded.history(&fetched)

@@ -3,7 +3,7 @@
 use std::io::Write;
 use std::path::Path;
 
-use hookgate_control::CommandRecord;
+use hookgate_api::CommandRecord;
 use hookgate_process::clock::{Clock as _, SystemClock};
 
 use super::admin_client::{AdminClientError, load_running_config};

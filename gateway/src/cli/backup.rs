@@ -2,27 +2,26 @@
 
 mod sources;
 
-use std::fs;
 use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::sync::mpsc::{self, RecvTimeoutError};
-use std::thread;
 use std::time::{Duration, Instant};
+use std::{fs, thread};
 
 use hookgate_backup::BackupError;
 use hookgate_backup::target::BackupTarget;
+use hookgate_config_file::Settings;
 use hookgate_embedded::snapshot::disk_usage;
 use hookgate_history::HistoryError;
 use hookgate_payloads::Directory;
-use hookgate_recovery::replacement::expect_finished;
-use hookgate_recovery::restore::count_with_noun;
-use hookgate_recovery::store::LocalStore;
-use hookgate_recovery::{damage, manifest};
-use hookgate_settings::Settings;
+use hookgate_repair::replacement::expect_finished;
+use hookgate_repair::restore::count_with_noun;
+use hookgate_repair::store::LocalStore;
+use hookgate_repair::{damage, manifest};
 use serde_json::{Value, json};
+use sources::BackupSource;
 
 use super::admin_client::{AdminAddress, AdminClientError, exit_code};
-use sources::BackupSource;
 
 /// The interval between progress lines.
 pub(super) const PROGRESS_INTERVAL: Duration = Duration::from_secs(2);
@@ -212,7 +211,7 @@ fn omission_reason(store: LocalStore, settings: Option<&Settings>) -> &'static s
 /// Describes the copy, or returns `None` if there is no store.
 fn copy_control(directory: &Path, root: &Path) -> Result<Option<String>, AdminClientError> {
     let copy_directory = root.join(CONTROL_DIRECTORY);
-    let copy_result = hookgate_control::back_up(directory, &copy_directory);
+    let copy_result = hookgate_api::back_up(directory, &copy_directory);
     if let Some(found) = damage::find_in_control_store(if copy_result.is_ok() {
         &copy_directory
     } else {
@@ -220,7 +219,7 @@ fn copy_control(directory: &Path, root: &Path) -> Result<Option<String>, AdminCl
     })? {
         return Err(BackupError::DamagedControl(found).into());
     }
-    let tenants = copy_result.map_err(BackupError::Control)?;
+    let tenants = copy_result.map_err(|error| BackupError::Control(error.to_string()))?;
     Ok(tenants.map(|count| count_with_noun(count, "tenant") + ", without the encryption keys"))
 }
 

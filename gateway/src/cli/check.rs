@@ -2,8 +2,8 @@
 
 use std::io::Write;
 
+use hookgate_config_file::Role;
 use hookgate_service::CheckScope;
-use hookgate_settings::Role;
 use hookgate_worker::hosted::commands::RelayConfig;
 
 use super::{ConfigFile, EXIT_CONFIG, EXIT_OK};

@@ -12,17 +12,17 @@ use std::path::PathBuf;
 use std::time::{Duration, UNIX_EPOCH};
 
 use clap::Subcommand;
-use hookgate_backend::Backend as _;
-use hookgate_backend::delivery::EventKey;
-use hookgate_backend::store::claims::{self, ClaimReport, ClaimSearchReport, parse_claim_key};
-use hookgate_backend::store::{Claim, ClaimState};
+use hookgate_config_file::aws_environment::AwsEnvironment;
+use hookgate_config_file::{Problems, Settings};
+use hookgate_interfaces::Backend as _;
+use hookgate_interfaces::identity::EventKey;
+use hookgate_interfaces::store::claims::{ClaimReport, ClaimSearchReport, parse_claim_key};
+use hookgate_interfaces::store::{Claim, ClaimState, claims};
 use hookgate_listeners::admin::FORGET_HEADER;
 use hookgate_listeners::client::{self, ClientError};
 use hookgate_process::admin::AdminToken;
 use hookgate_process::clock::{Clock as _, SystemClock};
 use hookgate_service::backends::Backends;
-use hookgate_settings::aws_environment::AwsEnvironment;
-use hookgate_settings::{Problems, Settings};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use search::{ClaimSearch, SearchNeed};
 use serde::de::DeserializeOwned;
@@ -178,7 +178,7 @@ fn execute(
             err,
         );
     }
-    let loaded = hookgate_settings::open(&options.config).map_err(ClaimsError::Config)?;
+    let loaded = hookgate_config_file::open(&options.config).map_err(ClaimsError::Config)?;
     let keys = parse_claim_keys(events)?;
     let runtime = runtime()?;
     let settings = &loaded.settings;
@@ -207,7 +207,7 @@ fn execute(
         let who = hookgate_worker::hosted::commands::operator(None);
         let records = forgotten
             .iter()
-            .map(|(key, object)| hookgate_control::CommandRecord {
+            .map(|(key, object)| hookgate_api::CommandRecord {
                 who: &who,
                 action: "forget",
                 tenant: key.split_once('.').map(|(tenant, _)| tenant),

@@ -1,9 +1,9 @@
 //! The parts of `stores accept-loss` and `migrate` that concern the control store. They need no encryption key.
 
-use hookgate_control::ControlError;
+use hookgate_api::ControlError;
+use hookgate_config_file::LoadedConfig;
 use hookgate_process::clock::{Clock as _, SystemClock};
 use hookgate_service::expected_control_store;
-use hookgate_settings::LoadedConfig;
 
 use super::admin_client::AdminClientError;
 

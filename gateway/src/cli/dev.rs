@@ -5,15 +5,15 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::Subcommand;
-use hookgate_aws::AwsSettings;
-use hookgate_aws_backend::dynamodb::create_parking_table;
-use hookgate_backend::Backend as _;
+use hookgate_aws::dynamodb::create_parking_table;
+use hookgate_aws_client::AwsSettings;
+use hookgate_config_file::Settings;
+use hookgate_config_file::aws_environment::AwsEnvironment;
+use hookgate_interfaces::Backend as _;
 use hookgate_parking::any::ParkingSettings;
 use hookgate_parking::dynamodb::TableSettings;
 use hookgate_payloads::PayloadLocation;
 use hookgate_service::backends::{AnyQueue, AnyStore, Backends};
-use hookgate_settings::Settings;
-use hookgate_settings::aws_environment::AwsEnvironment;
 use hookgate_worker::hosted::commands::MigrateOptions;
 
 use super::admin_client::{AdminClientError, exit_code, runtime};
@@ -50,7 +50,7 @@ fn create_tables(
     out: &mut dyn Write,
     err: &mut dyn Write,
 ) -> Result<(), AdminClientError> {
-    let settings = &hookgate_settings::open(config)?.settings;
+    let settings = &hookgate_config_file::open(config)?.settings;
     if settings.aws_endpoint.is_none() {
         return Err(AdminClientError::other(
             "`aws.endpoint` is not set, and this command does not create resources in AWS itself\n\
@@ -151,7 +151,7 @@ async fn create_table(settings: &Settings, table: TableSettings) -> Result<(), S
         endpoint: table.endpoint,
         proxy: settings.secrets_at.proxy.clone(),
     };
-    let config = hookgate_aws::configuration(&aws, TIMEOUT).await;
+    let config = hookgate_aws_client::configuration(&aws, TIMEOUT).await;
     if config.endpoint_url().is_none() {
         return Err(
             "its table is in AWS itself, because [parking] does not inherit from [aws]\n\

@@ -5,7 +5,7 @@ use std::io::Write;
 use std::time::{Duration, UNIX_EPOCH};
 
 use clap::Subcommand;
-use hookgate_backend::queue::{LimitsStatus, QueueSummary};
+use hookgate_interfaces::queue::{LimitsStatus, QueueSummary};
 use hookgate_message::{attribute, escape};
 use hookgate_process::clock::{Clock as _, SystemClock};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};

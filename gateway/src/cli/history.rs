@@ -19,10 +19,10 @@ use std::io::{self, Write};
 
 use access::History;
 use clap::{Args, Subcommand};
+use hookgate_config_file::problem::KeyPath;
+use hookgate_config_file::{Problem, Problems};
 use hookgate_history::{Filter, Gap, HistoryStore, Timeline};
 use hookgate_message::{Message, escape};
-use hookgate_settings::problem::KeyPath;
-use hookgate_settings::{Problem, Problems};
 
 use super::admin_client::{AdminClientError, exit_code, load_history_settings};
 use super::api::OptionalApi;

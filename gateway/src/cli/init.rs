@@ -7,18 +7,18 @@ use std::path::{Path, PathBuf};
 
 use hookgate_config::problem::nearest_name_hint;
 use hookgate_config::starter::{self, FileOutcome};
+use hookgate_config_file::Severity;
+use hookgate_config_file::secret::Environment;
+use hookgate_config_file::sources::{must_be_set, needs_repeat};
 use hookgate_listeners::sqs::access_secret::new_secret;
 use hookgate_message::Name;
 use hookgate_plugin_host::Manifest;
 use hookgate_plugin_host::manifest::SecretKind;
 use hookgate_providers::registry::Registry;
-use hookgate_settings::Severity;
-use hookgate_settings::secret::Environment;
-use hookgate_settings::sources::{must_be_set, needs_repeat};
+use template::{DATABASE_FILE, Template};
 use zeroize::Zeroizing;
 
 use super::report_result;
-use template::{DATABASE_FILE, Template};
 
 /// The advice for a source whose events have no id.
 pub(super) const REPEAT_HINT: &str = "add `--repeat deliver` if equal deliveries can be separate events, or `--repeat duplicate` if they are always retries";
@@ -158,7 +158,7 @@ impl Environment for Draft<'_> {
 fn write(template: &Template<'_>) -> Result<Vec<FileOutcome>, String> {
     let text = template.text();
     // Only the arguments can make the text invalid, so the errors are reported without its line numbers.
-    if let Err(problems) = hookgate_settings::load(Path::new("draft"), &Draft(&text)) {
+    if let Err(problems) = hookgate_config_file::load(Path::new("draft"), &Draft(&text)) {
         let errors = problems
             .iter()
             .filter(|problem| problem.severity == Severity::Error)

@@ -11,8 +11,8 @@ use std::time::Duration;
 
 use forward::EventForwarder;
 use history::HistoryFollower;
+use hookgate_config_file::Settings;
 use hookgate_net::forward::RequestMode;
-use hookgate_settings::Settings;
 use queue::QueueFollower;
 use serde_json::Value;
 

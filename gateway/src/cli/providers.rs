@@ -5,10 +5,10 @@ use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use hookgate_config_file::settings::PluginDirectory;
 use hookgate_plugin_host::manifest::Evidence;
 use hookgate_plugin_host::{Manifest, Sandbox, SandboxLimits};
 use hookgate_providers::registry::{Loader, PinnedDigests, Registry};
-use hookgate_settings::settings::PluginDirectory;
 use serde_json::{Value, json};
 
 use super::admin_client::AdminClientError;
@@ -41,7 +41,7 @@ pub(super) fn run(command: &ProvidersCommand, out: &mut dyn Write) -> Result<(),
             (directory, SandboxLimits::default())
         }
         Some(file) => {
-            let settings = hookgate_settings::open(file)?.settings;
+            let settings = hookgate_config_file::open(file)?.settings;
             (settings.plugin_directory, settings.plugin)
         }
     };

@@ -8,15 +8,16 @@ use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
 use clap::Subcommand;
-use hookgate_backend::queue::consume::QueueId;
 use hookgate_config::starter::store_secret;
+use hookgate_config_file::Settings;
+use hookgate_config_file::aws_environment::AwsEnvironment;
+use hookgate_config_file::listen::key_id;
+use hookgate_config_file::secret::SecretRef;
+use hookgate_config_file::settings::DEFAULT_QUEUE_LISTEN;
+use hookgate_interfaces::queue::consume::QueueId;
 use hookgate_listeners::sqs::access_secret::new_secret;
-use hookgate_listeners::sqs::{key_id, queue_url};
+use hookgate_listeners::sqs::queue_url;
 use hookgate_net::address::connectable;
-use hookgate_settings::Settings;
-use hookgate_settings::aws_environment::AwsEnvironment;
-use hookgate_settings::secret::SecretRef;
-use hookgate_settings::settings::DEFAULT_QUEUE_LISTEN;
 
 use super::admin_client::exit_code;
 use super::{ConfigFile, EXIT_CONFIG, EXIT_OK, help, report_result};
@@ -62,7 +63,7 @@ enum KeysError {
 pub(super) fn run(command: &QueueCommand, out: &mut dyn Write, err: &mut dyn Write) -> u8 {
     let QueueCommand::Keys(KeysCommand::New { id, file }) = command;
     // Tolerate errors in the configuration, because having no access key yet is one of them.
-    let settings = match hookgate_settings::read(
+    let settings = match hookgate_config_file::read(
         &file.config,
         &AwsEnvironment::with_config_text(&file.config),
     ) {
@@ -91,8 +92,9 @@ fn new_key(
     let no_keys = BTreeMap::new();
     let configured_keys = listener.map_or(&no_keys, |listener| &listener.access_keys);
     let reference_for = |id: &str| {
-        let default_key_file =
-            || SecretRef::File(hookgate_settings::directory_of(config).join(format!("{id}.key")));
+        let default_key_file = || {
+            SecretRef::File(hookgate_config_file::directory_of(config).join(format!("{id}.key")))
+        };
         configured_keys
             .get(id)
             .cloned()

@@ -9,12 +9,12 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use hookgate_config::problem::io_reason;
+use hookgate_config_file::{LoadedConfig, Settings};
 use hookgate_listeners::recorder::{Exchange, Recorder, RecorderEvent};
 use hookgate_listeners::{ListenError, route};
 use hookgate_message::escape;
 use hookgate_net::address::connectable;
 use hookgate_plugin_tools::recordings::Recordings;
-use hookgate_settings::{LoadedConfig, Settings};
 
 use super::admin_client::{AdminClientError, exit_code, runtime};
 use super::json_report::WithJson;
@@ -90,7 +90,7 @@ fn run_proxy(
     out: &mut dyn Write,
     err: &mut dyn Write,
 ) -> Result<(), AdminClientError> {
-    let loaded = hookgate_settings::open(&record.config.config)?;
+    let loaded = hookgate_config_file::open(&record.config.config)?;
     let providers = record.providers_by_source(&loaded, err)?;
     let result = runtime()?.block_on(record.run(&loaded.settings, providers, out));
     result.map_err(AdminClientError::other)

@@ -6,10 +6,10 @@ use std::sync::mpsc::{self, RecvTimeoutError, Sender};
 use std::thread;
 use std::time::Instant;
 
-use hookgate_recovery::restore::RestoreRequest;
-use hookgate_recovery::store::LocalStore;
-use hookgate_recovery::{RecoveryError, RecoveryOutput};
-use hookgate_settings::Settings;
+use hookgate_config_file::Settings;
+use hookgate_repair::restore::RestoreRequest;
+use hookgate_repair::store::LocalStore;
+use hookgate_repair::{RecoveryError, RecoveryOutput};
 use serde_json::Value;
 
 use super::ConfigFile;
@@ -84,7 +84,7 @@ pub(super) fn repair(
 ) -> u8 {
     report["dry_run"] = command.dry_run.into();
     run(&command.file, out, err, |settings, output| {
-        let is_damaged = hookgate_recovery::repair::repair(settings, command.dry_run, output)?;
+        let is_damaged = hookgate_repair::repair::repair(settings, command.dry_run, output)?;
         report["damaged"] = is_damaged.into();
         Ok(match (is_damaged, command.dry_run) {
             (false, _) if settings.backend.is_remote() => {

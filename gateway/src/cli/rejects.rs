@@ -10,9 +10,9 @@ use std::io::{self, Write};
 use std::time::{Duration, UNIX_EPOCH};
 
 use clap::Subcommand;
-use hookgate_delivery::pattern::matches_pattern;
 use hookgate_history::RejectionFilter;
 use hookgate_message::escape;
+use hookgate_message::pattern::matches_pattern;
 use serde_json::{Value, json};
 use uuid::Uuid;
 

@@ -7,11 +7,11 @@ use std::io::Write;
 use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand};
+use hookgate_api::EventPreview;
 use hookgate_config::problem::io_reason;
-use hookgate_control::EventPreview;
+use hookgate_config_file::LoadedConfig;
 use hookgate_message::{Message, escape};
 use hookgate_service::preview::describe;
-use hookgate_settings::LoadedConfig;
 
 use super::admin_client::{AdminClientError, exit_code, runtime};
 use super::api::ApiCommand as _;
@@ -110,7 +110,7 @@ impl RouteTest {
     }
 
     fn run(&self, out: &mut dyn Write, err: &mut dyn Write) -> Result<(), AdminClientError> {
-        let loaded = hookgate_settings::open(&self.within.file.config)?;
+        let loaded = hookgate_config_file::open(&self.within.file.config)?;
         let fetched = self.fetched.as_ref().map(|path| {
             std::fs::read(path).map_err(|error| {
                 escaped_error(format!(

@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use data_encoding::BASE64;
-use hookgate_control::TestDelivery;
+use hookgate_api::TestDelivery;
 use hookgate_listeners::client::{self, ClientError};
 use hookgate_message::escape;
 use hookgate_net::client::endpoint::{BufferedResponse, Endpoint};
@@ -172,7 +172,7 @@ impl SendCommand {
 
     fn send_directly(&self, body: Option<&Bytes>, out: &mut dyn Write) -> Result<bool, SendError> {
         let mut loaded =
-            hookgate_settings::open(&self.config.config).map_err(SourceError::Config)?;
+            hookgate_config_file::open(&self.config.config).map_err(SourceError::Config)?;
         let name = source::resolve_name(self.source.as_deref(), &loaded)?;
         // Drop the other sources, so that their secrets are not fetched.
         let all_sources = Arc::make_mut(&mut loaded.settings.sources);

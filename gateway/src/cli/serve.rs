@@ -2,8 +2,8 @@
 
 use std::io::Write;
 
+use hookgate_config_file::Role;
 use hookgate_service::{Service, ServiceError};
-use hookgate_settings::Role;
 use hookgate_worker::hosted::commands::announce_ready;
 
 use super::{ConfigFile, EXIT_CONFIG, EXIT_FAILED, EXIT_OK};

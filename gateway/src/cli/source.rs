@@ -2,14 +2,14 @@
 
 mod loading;
 
+use hookgate_config_file::problem::nearest_name_hint;
+use hookgate_config_file::settings::SourceSettings;
+use hookgate_config_file::tls::TlsListener;
+use hookgate_config_file::{LoadedConfig, Problems, Settings};
 use hookgate_message::Name;
 use hookgate_net::address::connectable;
 use hookgate_net::client::endpoint::Endpoint;
 use hookgate_plugin_host::SandboxError;
-use hookgate_settings::problem::nearest_name_hint;
-use hookgate_settings::settings::SourceSettings;
-use hookgate_settings::tls::TlsListener;
-use hookgate_settings::{LoadedConfig, Problems, Settings};
 pub(super) use loading::ConfiguredSources;
 
 use super::admin_client::AdminClientError;

@@ -9,7 +9,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use fleet::FleetStatus;
-use hookgate_control::Timestamp;
+use hookgate_api::Timestamp;
 use hookgate_ingest::spill::SpillStatus;
 use hookgate_listeners::admin::status::{QueueStatus, SourceStatus, StatusReport};
 use hookgate_message::escape;

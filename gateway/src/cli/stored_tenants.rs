@@ -2,15 +2,15 @@
 //!
 //! These functions block.
 
-use hookgate_control::{ControlSettings, ControlStore, TenantConfig, account_key};
+use hookgate_api::{ControlSettings, ControlStore, TenantConfig, account_key};
+use hookgate_config_file::accounts::AccountHolder;
+use hookgate_config_file::aws_environment::AwsEnvironment;
+use hookgate_config_file::settings::SourceSettings;
+use hookgate_config_file::sources::migrate_source;
+use hookgate_config_file::{LoadedConfig, Settings};
 use hookgate_ingest::tenants::Source;
 use hookgate_message::Name;
 use hookgate_plugin_host::Manifest;
-use hookgate_settings::accounts::AccountHolder;
-use hookgate_settings::aws_environment::AwsEnvironment;
-use hookgate_settings::settings::SourceSettings;
-use hookgate_settings::sources::migrate_source;
-use hookgate_settings::{LoadedConfig, Settings};
 use hookgate_worker::hosted::preview::{Audience, Previewer};
 
 use super::admin_client::{AdminClientError, Result};

@@ -6,7 +6,7 @@ mod remote_parking;
 use std::io::Write;
 
 use clap::{Args, Subcommand};
-use hookgate_control::CommandRecord;
+use hookgate_api::CommandRecord;
 use hookgate_worker::hosted::commands;
 use hookgate_worker::hosted::commands::{CommandError, RelayConfig};
 use locator::ParkingLocation;

@@ -5,10 +5,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use hookgate_backend::MemoryPair;
 use hookgate_ingest::outcome::Outcome;
 use hookgate_ingest::pipeline::{Gateway, Timing};
 use hookgate_ingest::tenants::{InFlightPolicy, Source};
+use hookgate_interfaces::MemoryPair;
 use hookgate_message::{Message, Received};
 use hookgate_plugin_host::{Sandbox, SandboxLimits};
 use hookgate_process::clock::{SharedClock, SystemClock};

@@ -11,19 +11,32 @@ struct Module {
     code: String,
 }
 
+fn manifest(directory: &Path) -> toml::Table {
+    let text = fs::read_to_string(directory.join("Cargo.toml")).unwrap();
+    text.parse().unwrap()
+}
+
 /// Returns the directory of each product crate, by the crate's name.
 fn crates() -> BTreeMap<String, PathBuf> {
-    let workspace = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
-    let library_crates = fs::read_dir(workspace.join("crates"))
-        .unwrap()
-        .map(|entry| {
-            let entry = entry.unwrap();
-            let name = entry.file_name().to_str().unwrap().replace('-', "_");
-            (format!("hookgate_{name}"), entry.path())
-        });
-    let programs = [("hookgate", "gateway"), ("hookgate_consumer", "consumer")];
-    let programs = programs.map(|(name, folder)| (name.to_owned(), workspace.join(folder)));
-    library_crates.chain(programs).collect()
+    let gateway = Path::new(env!("CARGO_MANIFEST_DIR"));
+    let mut pending = vec![gateway.to_owned(), gateway.with_file_name("crates")];
+    let mut crates = BTreeMap::new();
+    while let Some(directory) = pending.pop() {
+        if directory.join("Cargo.toml").exists() {
+            let name = manifest(&directory)["package"]["name"]
+                .as_str()
+                .unwrap()
+                .replace('-', "_");
+            crates.insert(name, directory);
+        } else {
+            pending.extend(
+                fs::read_dir(directory)
+                    .unwrap()
+                    .map(|entry| entry.unwrap().path()),
+            );
+        }
+    }
+    crates
 }
 
 fn modules(directory: &Path) -> Vec<Module> {
@@ -129,9 +142,7 @@ fn dependencies(name: &str) -> BTreeSet<String> {
     let mut dependency_names = BTreeSet::new();
     let mut pending = vec![&crates[name]];
     while let Some(directory) = pending.pop() {
-        let manifest = fs::read_to_string(directory.join("Cargo.toml")).unwrap();
-        let manifest: toml::Table = manifest.parse().unwrap();
-        for (dependency, options) in manifest["dependencies"].as_table().unwrap() {
+        for (dependency, options) in manifest(directory)["dependencies"].as_table().unwrap() {
             if options.get("optional").is_none() && dependency_names.insert(dependency.clone()) {
                 pending.extend(crates.get(&dependency.replace('-', "_")));
             }
@@ -156,26 +167,69 @@ fn the_engine_depends_on_no_io_library_and_the_plugin_host_not_on_aws() {
     assert!(!depends_on("hookgate_plugin_host", "aws"));
 }
 
+/// Returns the workspace crates that a crate needs to compile.
+fn direct_dependencies(directory: &Path) -> Vec<String> {
+    let manifest = manifest(directory);
+    let tables = ["dependencies", "build-dependencies"].map(|name| manifest.get(name)?.as_table());
+    let dependencies = tables.into_iter().flatten().flatten();
+    dependencies
+        .filter(|(name, options)| name.starts_with("hookgate") && options.get("optional").is_none())
+        .map(|(name, _)| name.replace('-', "_"))
+        .collect()
+}
+
+/// Returns a crate's folder in `crates`, and its own folder's name.
+fn group_and_folder(directory: &Path) -> [&str; 2] {
+    [directory.parent().unwrap(), directory].map(|path| path.file_name().unwrap().to_str().unwrap())
+}
+
 #[test]
-fn crates_depend_only_on_those_listed_below_them_in_the_architecture() {
-    let page = include_str!("../../../ARCHITECTURE.md");
-    let row = |name: &str| {
-        let directory = name
-            .get("hookgate-".len()..)
-            .unwrap_or("gateway")
-            .replace('_', "-");
-        page.find(&format!("\n| `{directory}` |"))
-            .unwrap_or_else(|| panic!("ARCHITECTURE.md lacks {name}"))
-    };
-    for name in crates().keys() {
-        let own_row = row(name);
-        for dependency in dependencies(name)
-            .iter()
-            .filter(|name| name.starts_with("hookgate"))
-        {
-            assert!(own_row < row(dependency), "{name} depends on {dependency}");
+fn base_imports_no_other_group_and_only_the_program_imports_app() {
+    let crates = crates();
+    for (name, directory) in &crates {
+        let [group, folder] = group_and_folder(directory);
+        for dependency in direct_dependencies(directory) {
+            let [imported, _] = group_and_folder(&crates[&dependency]);
+            let is_allowed = match imported {
+                "base" => true,
+                "app" => group == "app" || folder == "gateway",
+                _ => group != "base",
+            };
+            assert!(is_allowed, "{name} depends on {dependency}");
         }
     }
+}
+
+/// The crates of a chain compile one after the other, however many cores there are.
+#[test]
+fn the_longest_chain_of_dependencies_has_at_most_eleven_crates() {
+    let crates = crates();
+    let mut chains = BTreeMap::from([("hookgate".to_owned(), "hookgate".to_owned())]);
+    for _ in 0..11 {
+        let extend = |(last, chain): (String, String)| {
+            (direct_dependencies(&crates[&last]).into_iter())
+                .map(move |next| (next.clone(), format!("{chain} > {next}")))
+        };
+        chains = chains.into_iter().flat_map(extend).collect();
+    }
+    assert!(chains.is_empty(), "{chains:#?}");
+}
+
+#[test]
+fn the_architecture_lists_exactly_the_folders_of_the_crates() {
+    let page = include_str!("../../../ARCHITECTURE.md");
+    let rows = page
+        .lines()
+        .filter_map(|line| line.strip_prefix("| `")?.split_once("/` |"));
+    let listed: BTreeSet<_> = rows
+        .flat_map(|(group, row)| {
+            (row.split('`').skip(1).step_by(2)).map(move |folder| [group, folder])
+        })
+        .collect();
+    let crates = crates();
+    let folders = crates.values().map(|directory| group_and_folder(directory));
+    let grouped = folders.filter(|[group, folder]| *group != "crates" && *folder != "gateway");
+    assert_eq!(listed, grouped.collect());
 }
 
 #[test]
@@ -265,20 +319,20 @@ fn the_code_names_exactly_the_log_targets_of_the_manual() {
 }
 
 #[test]
-fn the_service_the_pipeline_and_the_worker_log_only_with_documented_targets() {
+fn the_service_the_pipeline_the_api_and_the_worker_log_only_with_documented_targets() {
     for name in [
         "service",
         "ingest",
         "engine",
         "worker",
-        "worker_aws",
+        "api",
         "parking",
         "destinations",
     ] {
         for module in modules(&crates()[&format!("hookgate_{name}")]) {
             assert!(
                 !logs_with_default_target(&module),
-                "{name}::{}: use a target of `hookgate_telemetry::target` or `hookgate_delivery::log_target`",
+                "{name}::{}: use a target of `hookgate_telemetry::target` or `hookgate_policy::log_target`",
                 module.path
             );
         }

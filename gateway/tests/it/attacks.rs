@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use data_encoding::{BASE64, BASE64URL_NOPAD, HEXLOWER};
-use hookgate_backend::delivery::{Delivery, RejectKind, Verdict};
 use hookgate_plugin_host::crypto::Key;
+use hookgate_plugin_host::delivery::{Delivery, RejectKind, Verdict};
 use hookgate_plugin_host::manifest::SecretKind;
 use hookgate_plugin_host::{Plugin as _, SourceSetup, WasmPlugin, sample};
 use http::{HeaderMap, HeaderName, HeaderValue, Method};

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use data_encoding::BASE64URL_NOPAD;
-use hookgate_backend::delivery::{Delivery, Verdict};
 use hookgate_plugin_host::crypto::{KeyForm, PublicKey};
+use hookgate_plugin_host::delivery::{Delivery, Verdict};
 use hookgate_plugin_host::{CallResult, Plugin as _, SourceSetup, WasmPlugin, sample};
 use hookgate_plugin_tools::vectors::{self, Expectation, VectorKind};
 use http::{HeaderName, HeaderValue};

@@ -18,10 +18,9 @@ pub(crate) mod world;
 use std::collections::HashMap;
 use std::time::Duration;
 
-use hookgate_backend::delivery::Message;
-use hookgate_backend::queue::StoredMessage;
 use hookgate_ingest::tenants::InFlightPolicy;
-
+use hookgate_interfaces::queue::StoredMessage;
+use hookgate_message::Message;
 use provider::Story;
 use world::{Tally, WINDOW, World};
 

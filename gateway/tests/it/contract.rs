@@ -23,14 +23,15 @@ mod store;
 
 use std::time::Duration;
 
-use hookgate_backend::delivery::{EventKey, Message, Response};
-use hookgate_backend::queue::{EventQueue, SendResult};
-use hookgate_backend::store::claims::parse_event;
-use hookgate_backend::store::search::{ScanClaims, scan_for};
-use hookgate_backend::store::{
+use hookgate_interfaces::identity::EventKey;
+use hookgate_interfaces::queue::{EventQueue, SendResult};
+use hookgate_interfaces::store::claims::parse_event;
+use hookgate_interfaces::store::search::{ScanClaims, scan_for};
+use hookgate_interfaces::store::{
     Claim, ClaimRequest, ClaimResult, ClaimState, ClaimStore, ClaimToken, ContentDigests, Grant,
     RECORD_VERSION, ReopenRequest, Settlement,
 };
+use hookgate_message::{Message, Response};
 use hookgate_process::clock::{Deadline, SharedClock};
 
 pub const LEASE: Duration = Duration::from_millis(200);

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, LazyLock};
 
 use data_encoding::{BASE64, BASE64URL_NOPAD, HEXLOWER};
-use hookgate_backend::delivery::{Delivery, Verdict};
 use hookgate_plugin_host::crypto::{Key, KeyForm};
+use hookgate_plugin_host::delivery::{Delivery, Verdict};
 use hookgate_plugin_host::{Plugin, SourceSetup, WasmPlugin};
 use http::{HeaderMap, HeaderName, HeaderValue, Method};
 use proptest::prelude::*;

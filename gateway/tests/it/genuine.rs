@@ -15,8 +15,8 @@ mod signature_locations;
 use std::sync::Arc;
 
 use data_encoding::{BASE64, HEXLOWER};
-use hookgate_backend::delivery::{Delivery, Event, RejectKind, Verdict};
 use hookgate_plugin_host::crypto::{Key, KeyForm};
+use hookgate_plugin_host::delivery::{Delivery, Event, RejectKind, Verdict};
 use hookgate_plugin_host::{Plugin, PluginFault, SignedBody, SourceSetup};
 use http::{HeaderMap, HeaderName, HeaderValue, Method};
 use ring::hmac;
@@ -88,7 +88,7 @@ fn assert_rejected(name: &str, headers: &[(&str, &str)], body: impl AsRef<[u8]>)
 }
 
 /// Returns the response to a handshake. Panics if the verdict is not a handshake response.
-fn expect_response(verdict: Verdict) -> hookgate_backend::delivery::Response {
+fn expect_response(verdict: Verdict) -> hookgate_message::Response {
     match verdict {
         Verdict::Respond(response) => response,
         other => panic!("no handshake: {other:?}"),

@@ -4,12 +4,12 @@
 //!
 //! | topic | file |
 //! |---|---|
-//! | the lease clock | `crates/process/src/clock.rs` |
-//! | definite and ambiguous failures, and the possible-duplicate flag | `crates/ingest/src/pipeline/tests.rs` |
+//! | the lease clock | `crates/base/process/src/clock.rs` |
+//! | definite and ambiguous failures, and the possible-duplicate flag | `crates/receive/ingest/src/pipeline/tests.rs` |
 //! | the records that a settle call can encounter | `contract/store.rs` |
-//! | the lease and takeover policy for each provider | `crates/settings/src/policy/tests.rs` |
-//! | event ids | `crates/backend/src/delivery/identity/tests.rs` |
-//! | the response to a duplicate | `crates/ingest/src/outcome/tests.rs` |
+//! | the lease and takeover policy for each provider | `crates/app/config-file/src/policy/tests.rs` |
+//! | event ids | `crates/storage/interfaces/src/identity/tests.rs` |
+//! | the response to a duplicate | `crates/receive/ingest/src/outcome/tests.rs` |
 //! | copies of an event sent to two instances | `chaos/without_faults.rs` |
 
 #![allow(clippy::unwrap_used, reason = "what fails here fails a test")]

@@ -12,8 +12,8 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use hookgate_backend::queue::{EventQueue as _, QueueError, SendResult};
-use hookgate_backend::store::{
+use hookgate_interfaces::queue::{EventQueue as _, QueueError, SendResult};
+use hookgate_interfaces::store::{
     Claim, ClaimRequest, ClaimResult, ClaimState, ClaimStore as _, ClaimToken, Grant,
     MAX_PLAUSIBLE_LEASE, Release,
 };

@@ -9,8 +9,8 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, LazyLock};
 
 use data_encoding::HEXLOWER;
-use hookgate_backend::delivery::{Delivery, Event, RejectKind, Verdict};
 use hookgate_plugin_host::crypto::{Key, KeyForm, Keyring};
+use hookgate_plugin_host::delivery::{Delivery, Event, RejectKind, Verdict};
 use hookgate_plugin_host::{Plugin, Sandbox, SandboxLimits, SourceSetup, WasmPlugin};
 use hookgate_plugin_tools::vectors::{self, OptionsFile, Vector};
 use http::{HeaderMap, HeaderValue, Method};

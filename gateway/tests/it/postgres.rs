@@ -5,15 +5,15 @@ pub mod queue;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use hookgate_backend::delivery::EventKey;
-use hookgate_backend::inspect::{Finding, Inspect as _};
-use hookgate_backend::store::{
+use hookgate_backends::postgres::{Postgres, Sql};
+use hookgate_interfaces::identity::EventKey;
+use hookgate_interfaces::inspect::{Finding, Inspect as _};
+use hookgate_interfaces::store::{
     ClaimRequest, ClaimResult, ClaimStore as _, ClaimToken, Release, StoreError,
 };
-use hookgate_backends::postgres::{Postgres, Sql};
-use hookgate_postgres::DatabaseSettings;
-use hookgate_postgres::testing::{migrated, migrated_at, until};
-use hookgate_postgres_backend::PostgresStore;
+use hookgate_postgres::PostgresStore;
+use hookgate_postgres_client::DatabaseSettings;
+use hookgate_postgres_client::testing::{migrated, migrated_at, until};
 use hookgate_process::clock::skew::ClockSkew;
 use hookgate_process::clock::{SharedClock, SystemClock};
 use tokio::task::JoinSet;

@@ -6,8 +6,8 @@ use std::fmt::Write as _;
 use std::path::PathBuf;
 use std::sync::{Arc, LazyLock};
 
-use hookgate_backend::delivery::{Delivery, Verdict};
 use hookgate_plugin_host::crypto::{Key, KeyForm, PublicKey};
+use hookgate_plugin_host::delivery::{Delivery, Verdict};
 use hookgate_plugin_host::grammar::Grammar;
 use hookgate_plugin_host::manifest::{Evidence, OptionSpec, SecretKind};
 use hookgate_plugin_host::sample::{self, SampleError, SampleRequest, SampleValues};
@@ -593,7 +593,7 @@ fn options_that_a_generic_plugin_rejects_also_fail_its_grammar() {
 
 /// Returns Ed25519, ECDSA P-256 and RSA public keys.
 fn public_keys() -> Vec<PublicKey> {
-    let fixtures_json = include_str!("../../../crates/plugin-host/src/crypto/signatures.json");
+    let fixtures_json = include_str!("../../../crates/plugin/host/src/crypto/signatures.json");
     let fixtures: Vec<serde_json::Value> = serde_json::from_str(fixtures_json).unwrap();
     let texts = fixtures
         .iter()

@@ -6,8 +6,8 @@
 use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
-use hookgate_backend::delivery::{Delivery, Event};
 use hookgate_plugin_host::crypto::Key;
+use hookgate_plugin_host::delivery::{Delivery, Event};
 use hookgate_plugin_host::sample::{self, SampleError, SampleValues};
 use hookgate_plugin_host::{Plugin, Sandbox, SandboxLimits, SourceSetup, WasmPlugin};
 use proptest::prelude::*;
@@ -225,7 +225,7 @@ fn twilios_url_may_be_signed_with_or_without_its_port() {
     );
     assert!(matches!(
         other_url_verdict,
-        hookgate_backend::delivery::Verdict::Reject(_)
+        hookgate_plugin_host::delivery::Verdict::Reject(_)
     ));
 }
 

@@ -7,8 +7,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use hookgate_backend::delivery::Verdict;
 use hookgate_plugin_host::crypto::{Key, KeyForm, PublicKey};
+use hookgate_plugin_host::delivery::Verdict;
 use hookgate_plugin_host::manifest::SecretKind;
 use hookgate_plugin_host::sample::{self, SampleError, SampleValues};
 use hookgate_plugin_host::{Plugin, SourceSetup, WasmPlugin};
@@ -217,7 +217,7 @@ fn a_sample_handshake_can_be_signed_and_gets_its_response() {
     draft.body = Some(body.as_slice().into());
     let setup = Arc::new(setup(&plugin, &[]));
     let request = sample::sign(&plugin, &setup, &draft).unwrap();
-    let delivery = hookgate_backend::delivery::Delivery {
+    let delivery = hookgate_plugin_host::delivery::Delivery {
         id: uuid::Uuid::nil(),
         received_at: NOW_MS,
         method: request.method,

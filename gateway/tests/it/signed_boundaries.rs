@@ -5,7 +5,7 @@
 //! The tests do not depend on any signature scheme. They move bytes between the body, the query and each header, across
 //! every separator that providers use. The body contains all of those separators, as well as timestamps.
 
-use hookgate_backend::delivery::{Delivery, Verdict};
+use hookgate_plugin_host::delivery::{Delivery, Verdict};
 use hookgate_plugin_host::{WasmPlugin, sample};
 use http::{HeaderName, HeaderValue};
 

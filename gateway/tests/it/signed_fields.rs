@@ -8,8 +8,8 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use hookgate_backend::delivery::{Delivery, Event, EventPart, Verdict};
 use hookgate_plugin_host::crypto::{Key, KeyForm};
+use hookgate_plugin_host::delivery::{Delivery, Event, EventPart, Verdict};
 use hookgate_plugin_host::manifest::{SecretKind, SecretSpec};
 use hookgate_plugin_host::{Plugin as _, SourceSetup, sample};
 use http::HeaderValue;

@@ -1,6 +1,6 @@
 //! Tests the template engine in the sandbox.
 
-#[path = "../../../crates/template/tests/tables/check.rs"]
+#[path = "../../../crates/plugin/template/tests/tables/check.rs"]
 mod tables;
 
 use hookgate_providers::transforms::loader;

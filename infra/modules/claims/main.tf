@@ -34,7 +34,7 @@ resource "aws_dynamodb_table" "this" {
 locals {
   region = one(try(data.aws_region.this[*].region, data.aws_region.this[*].name)) # AWS provider 6 has `region`, 5 has `name`.
 
-  # Allows exactly the API calls in crates/aws-backend/src/dynamodb.rs, plus those that `check` uses to inspect the table.
+  # Allows exactly the API calls in crates/storage/aws/src/dynamodb.rs, plus those that `check` uses to inspect the table.
   statements = [
     {
       Sid    = "Claims"

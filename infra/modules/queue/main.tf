@@ -51,7 +51,7 @@ locals {
 
   key = var.kms_key_arn == null ? [] : [var.kms_key_arn]
 
-  # Allows exactly the API calls in crates/aws-backend/src/sqs.rs, plus those that read the queue's depth and retention. With
+  # Allows exactly the API calls in crates/storage/aws/src/sqs.rs, plus those that read the queue's depth and retention. With
   # a customer managed key, SQS requests a data key (GenerateDataKey) and then decrypts it (Decrypt).
   statements = concat(
     [

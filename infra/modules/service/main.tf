@@ -15,7 +15,7 @@ locals {
   region    = one(try(data.aws_region.this[*].region, data.aws_region.this[*].name)) # AWS provider 6 has `region`, 5 has `name`.
 
   # The longest lease (the time a gateway has to process one delivery), and how long shutdown waits for claims to be
-  # settled. See crates/settings/src/policy.rs and crates/service/src/serving.rs.
+  # settled. See crates/app/config-file/src/policy.rs and crates/app/service/src/serving.rs.
   lease_seconds  = 30
   settle_seconds = 30
   stop_seconds   = var.drain_delay_seconds + local.lease_seconds + local.settle_seconds

@@ -16,7 +16,7 @@ locals {
     for service in ["worker", "relay"] : service => concat(
       [
         for queues in [local.queues_of[service]] : {
-          # Allows exactly the API calls in crates/destinations/src/sqs.rs.
+          # Allows exactly the API calls in crates/deliver/destinations/src/sqs.rs.
           Sid      = "Send"
           Effect   = "Allow"
           Action   = ["sqs:GetQueueAttributes", "sqs:SendMessage"]

@@ -61,7 +61,7 @@ locals {
 
   task_statements = concat(module.parking.statements, local.execute_statements, local.stage_statements, local.send_statements.worker, var.secret_statements, flatten(var.payloads[*].worker_statements), flatten(var.history[*].task_statements), flatten(var.api_configuration[*].task_statements), [
     {
-      # Allows exactly the API calls in crates/worker-aws/src/sqs.rs.
+      # Allows exactly the API calls in crates/storage/aws/src/broker.rs.
       Sid    = "Receive"
       Effect = "Allow"
       Action = [

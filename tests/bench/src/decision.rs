@@ -4,8 +4,8 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use hookgate_backend::delivery::{Delivery, Verdict};
 use hookgate_plugin_host::crypto::{Key, KeyForm, Keyring};
+use hookgate_plugin_host::delivery::{Delivery, Verdict};
 use hookgate_plugin_host::{Plugin, Sandbox, SandboxLimits, SourceSetup, WasmPlugin};
 use http::{HeaderMap, Method};
 use ring::hmac;

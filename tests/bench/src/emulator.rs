@@ -13,8 +13,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use data_encoding::HEXLOWER;
-use hookgate_aws::{self as aws, AwsSettings};
-use hookgate_aws_backend::dynamodb::{DynamoSettings, DynamoStore};
+use hookgate_aws::dynamodb::{DynamoSettings, DynamoStore};
+use hookgate_aws_client as aws;
+use hookgate_aws_client::AwsSettings;
 use hookgate_backends::redis::Redis;
 use hookgate_process::clock::SystemClock;
 use hookgate_process::clock::skew::ClockSkew;

@@ -3,13 +3,13 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use hookgate_backend::delivery::Message;
-use hookgate_backend::queue::EventQueue as _;
-use hookgate_backend::queue::consume::{QueueId, QueuePolicy};
 use hookgate_backends::postgres::{Postgres, Sql};
 use hookgate_consumer::DatabaseSettings;
-use hookgate_delivery::broker::Broker as _;
-use hookgate_postgres_backend::{PostgresBroker, PostgresQueue};
+use hookgate_interfaces::queue::EventQueue as _;
+use hookgate_interfaces::queue::consume::{QueueId, QueuePolicy};
+use hookgate_message::Message;
+use hookgate_policy::broker::Broker as _;
+use hookgate_postgres::{PostgresBroker, PostgresQueue};
 use hookgate_process::clock::{Deadline, SharedClock, SystemClock};
 
 use crate::provider::text;

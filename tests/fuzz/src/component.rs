@@ -6,7 +6,7 @@
 
 use std::sync::{Arc, LazyLock};
 
-use hookgate_backend::delivery::Delivery;
+use hookgate_plugin_host::delivery::Delivery;
 use hookgate_plugin_host::{Plugin, Sandbox, SandboxLimits, SourceSetup};
 
 use crate::component;

@@ -9,10 +9,10 @@ use std::io;
 use std::path::Path;
 use std::sync::{Arc, LazyLock};
 
+use hookgate_config_file::Problems;
+use hookgate_config_file::secret::Environment;
+use hookgate_config_file::sources::PluginCatalog;
 use hookgate_plugin_host::{Plugin, Sandbox, SandboxLimits, WasmPlugin};
-use hookgate_settings::Problems;
-use hookgate_settings::secret::Environment;
-use hookgate_settings::sources::PluginCatalog;
 use hookgate_telemetry::Telemetry;
 
 use crate::component;
@@ -74,7 +74,7 @@ fn check_problems(problems: &Problems) {
 
 fn read(text: &[u8]) {
     let environment = Around(text);
-    let loaded = match hookgate_settings::load(Path::new(FILE), &environment) {
+    let loaded = match hookgate_config_file::load(Path::new(FILE), &environment) {
         Ok(loaded) => loaded,
         Err(problems) => {
             assert!(problems.has_errors());

@@ -8,11 +8,14 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use hookgate_backend::delivery::{
-    Delivery, Event, Ordering, RejectKind, Rejection, Response, Verdict, Verification,
-};
+use hookgate_config::schema::Ordering;
 use hookgate_ingest::tenants::SameIdPolicy;
-use hookgate_listeners::{ConnectionLimits, Ingress};
+use hookgate_listeners::Ingress;
+use hookgate_message::Response;
+use hookgate_net::limits::ConnectionLimits;
+use hookgate_plugin_host::delivery::{
+    Delivery, Event, RejectKind, Rejection, Verdict, Verification,
+};
 use hookgate_plugin_host::{CallResult, Manifest, Plugin, PluginFault, SourceSetup};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};

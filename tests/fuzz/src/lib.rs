@@ -13,13 +13,14 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
-use hookgate_backend::MemoryPair;
-use hookgate_backend::delivery::{Name, Ordering};
+use hookgate_config::schema::Ordering;
 use hookgate_ingest::pipeline::{Gateway, Timing};
 use hookgate_ingest::tenants::{
     ClaimOutage, IdentityRules, InFlightPolicy, NoEventId, ReadySource, RejectionRate,
     RepeatPolicy, SameIdPolicy, Source, SourcePolicy, Tenants,
 };
+use hookgate_interfaces::MemoryPair;
+use hookgate_message::Name;
 use hookgate_plugin_host::Plugin;
 use hookgate_process::clock::{SharedClock, SystemClock};
 use hookgate_telemetry::Telemetry;

@@ -5,16 +5,18 @@
 //! exactly as it reads a real plugin's verdict. Some verdicts are byte patterns that no compiler would produce.
 
 use std::cell::RefCell;
-use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, LazyLock};
 
 use arbitrary::{Arbitrary, Unstructured};
-use hookgate_backend::delivery::{Delivery, Ordering, Verdict};
-use hookgate_backend::{Backend, MemoryPair};
+use hookgate_config::schema::Ordering;
 use hookgate_ingest::outcome::Outcome;
 use hookgate_ingest::pipeline::Gateway;
 use hookgate_ingest::tenants::SameIdPolicy;
+use hookgate_interfaces::{Backend, MemoryPair};
 use hookgate_message::{MAX_BROKER_ID, MAX_MESSAGE};
+use hookgate_plugin_host::delivery::{Delivery, Verdict};
 use hookgate_plugin_host::{
     CallResult, Manifest, Plugin, PluginFault, Sandbox, SandboxLimits, SourceSetup, WasmPlugin,
 };

@@ -3,11 +3,11 @@
 use std::io::Write;
 
 use clap::{Args, Subcommand};
+use hookgate_api::{EarlierEvents, Timestamp};
+use hookgate_config::schema::{InvalidAccount, parse_account};
 use hookgate_config::units::{Moment, Period};
-use hookgate_control::{EarlierEvents, Timestamp};
 use hookgate_message::escape;
-use hookgate_recovery::restore::count_with_noun;
-use hookgate_schema::{InvalidAccount, parse_account};
+use hookgate_repair::restore::count_with_noun;
 use http::Method;
 use serde_json::{Value, json};
 

@@ -4,10 +4,10 @@ use std::io::Write;
 use std::time::{Duration, Instant};
 
 use clap::Args;
+use hookgate_api::{RecoveryCounts, RecoveryRun, RecoveryStatus, Timestamp, WebhookComparison};
 use hookgate_config::units::Moment;
-use hookgate_control::{RecoveryCounts, RecoveryRun, RecoveryStatus, Timestamp, WebhookComparison};
 use hookgate_message::escape;
-use hookgate_recovery::restore::count_with_noun;
+use hookgate_repair::restore::count_with_noun;
 use http::Method;
 use serde_json::json;
 

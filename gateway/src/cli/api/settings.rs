@@ -5,9 +5,9 @@ use std::io::Read as _;
 use std::path::{Path, PathBuf};
 
 use hookgate_config::problem::{io_reason, nearest_name_hint};
+use hookgate_config_file::secret::{ProcessEnvironment, SecretRef};
 use hookgate_message::escape;
 use hookgate_plugin_host::file::json_text;
-use hookgate_settings::secret::{ProcessEnvironment, SecretRef};
 use hookgate_worker::hosted::commands::PlanArgs;
 use serde_json::{Map, Value};
 
@@ -199,7 +199,7 @@ impl SettingsArgs {
                 .map_err(|message| setting_error(&path.display().to_string(), message))?,
             None => current,
         };
-        let document = hookgate_control::openapi();
+        let document = hookgate_api::openapi();
         let mut seen_keys = HashSet::new();
         let schema = Schema::from_name(&document["components"]["schemas"], schema);
         for (position, pair) in (1..).zip(&self.pairs) {

@@ -8,6 +8,7 @@ use hookgate_backup::BackupError;
 use hookgate_backup::receive::receive;
 use hookgate_backup::stopped::{self, StoppedStore, StoreLock};
 use hookgate_backup::store::BackupStore;
+use hookgate_config_file::Settings;
 use hookgate_listeners::admin::backup::{
     EARLIER_MEDIA_TYPE, INCLUDED_HEADER, MEDIA_TYPE, OMITTED_HEADER, PATH,
 };
@@ -15,9 +16,8 @@ use hookgate_listeners::client::download::Download;
 use hookgate_message::escape;
 use hookgate_parking::any::ParkingSettings;
 use hookgate_parking::file::layout::ADMIN_FILE;
-use hookgate_recovery::store::LocalStore;
+use hookgate_repair::store::LocalStore;
 use hookgate_service::stores::StorePair;
-use hookgate_settings::Settings;
 use http::{StatusCode, header};
 
 use crate::cli::admin_client::{AdminAddress, AdminClient, AdminClientError, runtime};

@@ -3,9 +3,9 @@
 
 use std::collections::BTreeSet;
 
-use hookgate_backend::delivery::Identity;
-use hookgate_backend::store::claims::{ClaimReport, parse_event};
-use hookgate_control::Event;
+use hookgate_api::Event;
+use hookgate_interfaces::store::claims::{ClaimReport, parse_event};
+use hookgate_message::Identity;
 use http::{Method, StatusCode};
 use serde_json::json;
 

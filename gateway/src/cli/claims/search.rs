@@ -7,16 +7,17 @@ use std::collections::BTreeSet;
 use std::io::Write;
 use std::time::{Duration, Instant};
 
-use hookgate_backend::delivery::{EventKey, Identity};
-use hookgate_backend::store::StoreError;
-use hookgate_backend::store::claims::parse_event;
-use hookgate_backend::store::search::{SearchMatches, scan_for};
+use hookgate_config_file::settings::SourceSettings;
+use hookgate_config_file::{LoadedConfig, Settings};
 use hookgate_ingest::tenants::SameIdPolicy;
+use hookgate_interfaces::identity::EventKey;
+use hookgate_interfaces::store::StoreError;
+use hookgate_interfaces::store::claims::parse_event;
+use hookgate_interfaces::store::search::{SearchMatches, scan_for};
+use hookgate_message::Identity;
 use hookgate_plugin_host::{Manifest, Sandbox};
 use hookgate_providers::registry::{Loader, Registry};
 use hookgate_service::backends::AnyStore;
-use hookgate_settings::settings::SourceSettings;
-use hookgate_settings::{LoadedConfig, Settings};
 
 use crate::cli::stored_tenants;
 

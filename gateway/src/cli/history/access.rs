@@ -2,7 +2,7 @@
 
 use std::io::Write;
 
-use hookgate_control::CommandRecord;
+use hookgate_api::CommandRecord;
 use hookgate_history::{
     Filter, Gap, HistoryStore, MAX_TIMELINES, Order, Page, Payloads, RemovedPeriod, Replay,
     ReplayFailure, ReplayRequest, Timeline,

@@ -2,7 +2,7 @@
 
 use std::io::Write;
 
-use hookgate_control::CommandRecord;
+use hookgate_api::CommandRecord;
 use hookgate_history::Filter;
 use hookgate_message::escape;
 use hookgate_worker::hosted::commands::{PlanArgs, plan_id};

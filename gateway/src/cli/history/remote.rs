@@ -4,7 +4,8 @@ mod convert;
 
 use std::collections::BTreeSet;
 
-use hookgate_control::{self as api, GapList, ReplayPreview, TimelineList};
+use hookgate_api as api;
+use hookgate_api::{GapList, ReplayPreview, TimelineList};
 use hookgate_history::{
     Filter, Gap, MAX_PAGE, Order, Page, Payloads, RemovedPeriod, Replay, ReplayFailure,
     ReplayRequest, Timeline,

@@ -2,7 +2,7 @@
 
 use std::io::Write;
 
-use hookgate_control::{ControlStore, ReplayPreview};
+use hookgate_api::{ControlStore, ReplayPreview};
 use hookgate_history::{
     Filter, Gap, HistoryStore, MAX_PAGE, Order, RemovedPeriod, ReplayRequest, State,
 };
@@ -301,7 +301,7 @@ impl ReplayCommand {
             }?);
         }
         let id = history.create_replay(&request)?;
-        let record = hookgate_control::CommandRecord {
+        let record = hookgate_api::CommandRecord {
             who: &request.who,
             action: "create",
             tenant: only_tenant(&request.filter),

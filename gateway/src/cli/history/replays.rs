@@ -163,7 +163,7 @@ fn cancel(
             "replay {id} has already ended"
         )));
     }
-    let record = hookgate_control::CommandRecord {
+    let record = hookgate_api::CommandRecord {
         who: &history.operator(operator_name)?,
         action: "cancel",
         tenant: super::only_tenant(&replay.request.filter),

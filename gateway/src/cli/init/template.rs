@@ -6,7 +6,7 @@ use hookgate_config::problem::KeyPath;
 use hookgate_net::address::{ip_literal, is_local_host, is_public};
 use hookgate_plugin_host::Manifest;
 use hookgate_plugin_host::manifest::SecretSpec;
-use hookgate_postgres::DatabaseSettings;
+use hookgate_postgres_client::DatabaseSettings;
 use toml::Value;
 
 use super::InitCommand;

@@ -2,7 +2,7 @@
 
 use std::io::Write;
 
-use hookgate_control::EventMessage;
+use hookgate_api::EventMessage;
 use hookgate_destinations::http::loops::LoopGuard;
 use hookgate_listeners::client::{self, ClientError};
 use hookgate_message::{Message, Received, escape, header};

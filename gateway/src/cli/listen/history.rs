@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
-use hookgate_control::{Event, EventMessage, Gap, StoredMessage, Timestamp};
+use hookgate_api::{Event, EventMessage, Gap, StoredMessage, Timestamp};
 use hookgate_process::clock::millis;
 use http::StatusCode;
 use serde::Deserialize;

@@ -1,6 +1,6 @@
 //! Follows the embedded queue through the admin listener. A consumer can remove an event before it is seen here.
 
-use hookgate_control::EventMessage;
+use hookgate_api::EventMessage;
 use hookgate_listeners::admin::OBJECTS_PATH;
 use hookgate_process::clock::{Clock as _, SystemClock};
 use serde::Deserialize;

@@ -5,8 +5,8 @@ use std::io::{self, Write};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use hookgate_backend::delivery::Delivery;
 use hookgate_plugin_host::crypto::{Hash, Key, KeyForm, Mac, MessagePart, sign, verify_mac};
+use hookgate_plugin_host::delivery::Delivery;
 use hookgate_plugin_host::manifest::SecretKind;
 use hookgate_plugin_host::sample::{self, SampleValues};
 use hookgate_plugin_host::{Manifest, Plugin, SourceSetup, WasmPlugin};

@@ -6,12 +6,13 @@ use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use hookgate_backend::delivery::{Name, Verdict};
+use hookgate_config_file::secret::{ProcessEnvironment, SecretRef};
+use hookgate_message::Name;
 use hookgate_plugin_host::Plugin as _;
+use hookgate_plugin_host::delivery::Verdict;
 use hookgate_plugin_tools::discover::{self, CapturedRequest, Proof};
 use hookgate_plugin_tools::scaffold::ScaffoldError;
 use hookgate_plugin_tools::vectors::{self, Expectation, OptionsFile, Vector, VectorKind};
-use hookgate_settings::secret::{ProcessEnvironment, SecretRef};
 use http::{HeaderMap, HeaderName, HeaderValue, Method};
 
 use super::error::PresetCommandError;

@@ -3,8 +3,8 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use hookgate_backend::delivery::Delivery;
 use hookgate_listeners::route;
+use hookgate_plugin_host::delivery::Delivery;
 use hookgate_plugin_host::{CallResult, Manifest, Plugin, PluginFault, SourceSetup, WasmPlugin};
 use hookgate_plugin_tools::vectors::{ConfiguredSource, Vector};
 use tokio::runtime::Runtime;
@@ -30,7 +30,7 @@ pub(super) fn configure(
     if recordings.peek().is_none() {
         return Ok(());
     }
-    let loaded = hookgate_settings::open(config).map_err(SourceError::Config)?;
+    let loaded = hookgate_config_file::open(config).map_err(SourceError::Config)?;
     let sources = ConfiguredSources::new(&loaded)?;
     for recorded in recordings {
         let name = route(&recorded.target).map_or("", |(name, _)| name);

@@ -3,16 +3,16 @@
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
-use hookgate_backend::delivery::RejectKind;
+use hookgate_config_file::LoadedConfig;
 use hookgate_ingest::outcome::Outcome;
 use hookgate_listeners::client::ClientError;
 use hookgate_listeners::route;
 use hookgate_message::escape;
 use hookgate_net::client::endpoint::BufferedResponse;
+use hookgate_plugin_host::delivery::RejectKind;
 use hookgate_plugin_host::sample::{self, SampleError, SampleRequest};
 use hookgate_plugin_tools::vectors::{self, Expectation, Vector, VectorsError};
 use hookgate_process::clock::{Clock as _, SystemClock};
-use hookgate_settings::LoadedConfig;
 use serde_json::{Value, json};
 
 use crate::cli::admin_client::runtime;
@@ -77,7 +77,7 @@ fn send_all(
     out: &mut dyn Write,
     err: &mut dyn Write,
 ) -> u8 {
-    let loaded = hookgate_settings::open(&command.config.config);
+    let loaded = hookgate_config_file::open(&command.config.config);
     let (code, message) = match loaded.map(|loaded| command.run(&loaded, responses, out)) {
         Ok(Ok(0)) => return EXIT_OK,
         Ok(Ok(odd)) => (

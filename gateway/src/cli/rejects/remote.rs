@@ -1,6 +1,6 @@
 //! Reads the rejections in the history through the management API, and converts them to the gateway's records.
 
-use hookgate_control::RejectedDelivery;
+use hookgate_api::RejectedDelivery;
 use hookgate_history::{MAX_PAGE, RejectionFilter};
 use serde::Deserialize;
 use serde_json::{Value, json};

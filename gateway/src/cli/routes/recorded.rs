@@ -3,15 +3,15 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use hookgate_backend::MemoryPair;
-use hookgate_backend::delivery::{Delivery, Message};
+use hookgate_config_file::LoadedConfig;
 use hookgate_ingest::pipeline::{Gateway, Timing};
 use hookgate_ingest::tenants::{Bindings, Tenants};
+use hookgate_interfaces::MemoryPair;
 use hookgate_listeners::route;
-use hookgate_message::{Received, attribute};
+use hookgate_message::{Message, Received, attribute};
+use hookgate_plugin_host::delivery::Delivery;
 use hookgate_plugin_tools::vectors::{self, Vector};
 use hookgate_process::clock::{SharedClock, SystemClock};
-use hookgate_settings::LoadedConfig;
 
 use super::escaped_error;
 use crate::cli::admin_client::{AdminClientError, runtime};

@@ -2,7 +2,7 @@
 
 use std::io::{self, Write};
 
-use hookgate_control::{DestinationPreview, EventPreview, RequestPreview, RoutePreview};
+use hookgate_api::{DestinationPreview, EventPreview, RequestPreview, RoutePreview};
 use hookgate_message::escape;
 
 use crate::cli::table;

@@ -4,18 +4,18 @@ use std::cell::RefCell;
 use std::collections::HashMap;
 use std::sync::Arc;
 
+use hookgate_config_file::LoadedConfig;
+use hookgate_config_file::api_tenant::TenantEnvironment;
+use hookgate_config_file::aws_environment::AwsEnvironment;
+use hookgate_config_file::secret::{Environment, SecretValue};
+use hookgate_config_file::settings::SourceSettings;
+use hookgate_config_file::sources::{PluginCatalog, SourceContext};
 use hookgate_ingest::tenants::{Source, Tenants};
 use hookgate_plugin_host::keys::KeyCache;
 use hookgate_plugin_host::{Manifest, Plugin, Sandbox, SourceSetup, WasmPlugin};
 use hookgate_process::clock::{SharedClock, SystemClock};
 use hookgate_providers::registry::{PinnedDigests, Registry};
 use hookgate_providers::uploads::{InstalledPlugins, Upload, Uploads};
-use hookgate_settings::LoadedConfig;
-use hookgate_settings::api_tenant::TenantEnvironment;
-use hookgate_settings::aws_environment::AwsEnvironment;
-use hookgate_settings::secret::{Environment, SecretValue};
-use hookgate_settings::settings::SourceSettings;
-use hookgate_settings::sources::{PluginCatalog, SourceContext};
 use hookgate_telemetry::Telemetry;
 
 use super::{SourceError, full_name, resolve_name};

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::io::{self, Write};
 use std::time::{Duration, Instant};
 
-use hookgate_control::{
+use hookgate_api::{
     Activity, ActivityCounts, Backlog, BacklogList, Health, LatestResults, ParkedPage, ProblemList,
     QueueStatus, Tenant, Timestamp,
 };

@@ -3,7 +3,7 @@
 use std::fmt::Write as _;
 use std::io::{self, Write};
 
-use hookgate_control::{ListedProblem, ProblemList};
+use hookgate_api::{ListedProblem, ProblemList};
 use hookgate_message::escape;
 
 use super::{MAX_ROWS, format_seconds, seconds_since, truncate_error};

@@ -8,16 +8,16 @@ use std::path::Path;
 use std::sync::{Arc, Mutex};
 
 use clap::Args;
-use hookgate_control::CommandRecord;
-use hookgate_delivery::parking::command::rerouting::TenantRules;
-use hookgate_delivery::parking::command::{Command, CommandKind, Row};
+use hookgate_api::CommandRecord;
+use hookgate_backlog::command::rerouting::TenantRules;
+use hookgate_backlog::command::{Command, CommandKind, Row};
+use hookgate_config_file::aws_environment::AwsEnvironment;
+use hookgate_config_file::{LoadedConfig, Problem, Problems};
 use hookgate_history::HistorySettings;
 use hookgate_net::proxy::Proxy;
 use hookgate_parking::any::ParkingSettings;
 use hookgate_process::admin::TokenDirectories;
 use hookgate_service::stores::StorePair;
-use hookgate_settings::aws_environment::AwsEnvironment;
-use hookgate_settings::{LoadedConfig, Problem, Problems};
 use hookgate_worker::hosted::commands::{
     self, CommandError, RelayConfig, RemoteParking, WorkerLocator,
 };
@@ -104,7 +104,7 @@ impl ConfigFile {
     /// Builds the destinations. One whose secrets are unusable reports that when it is used.
     pub(super) fn plan(&self) -> Result<WorkerPlan, CommandError> {
         let mut aws_environment = AwsEnvironment::with_config_text(&self.config);
-        let loaded = hookgate_settings::load(&self.config, &aws_environment)
+        let loaded = hookgate_config_file::load(&self.config, &aws_environment)
             .map_err(|problems| config_error(&problems))?;
         aws_environment.fetch_secrets(&loaded.settings, &loaded.settings.worker.secrets);
         let (plan, found) = loaded.settings.worker.sections.plan(&aws_environment);

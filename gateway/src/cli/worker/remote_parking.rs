@@ -1,11 +1,11 @@
 //! Runs the `parked` commands through the management API.
 
-use hookgate_control::{ParkedKey, ParkedPage};
-use hookgate_delivery::item::ItemPosition;
-use hookgate_delivery::parking::command::{
+use hookgate_api::{ParkedKey, ParkedPage};
+use hookgate_backlog::command::{
     Audit, Command, CommandKind, DetailedReport, Report, Row, SkipUnit, SkippedPart,
 };
-use hookgate_delivery::parking::{KeyState, ParkedEvent};
+use hookgate_backlog::{KeyState, ParkedEvent};
+use hookgate_policy::item::ItemPosition;
 use hookgate_worker::hosted::commands::{CommandError, PlanArgs, RemoteParking, operator};
 use http::Method;
 use serde_json::{Value, json};

@@ -5,13 +5,13 @@ use std::net::SocketAddr;
 use aws_sdk_dynamodb::types::{
     AttributeDefinition, BillingMode, KeySchemaElement, KeyType, ScalarAttributeType,
 };
-use hookgate_aws_backend::dynamodb::DynamoStore;
-use hookgate_backend::inspect::{Finding, Inspect as _};
-use hookgate_backend::store::search::scan_for;
-use hookgate_backend::store::{
+use hookgate_aws::dynamodb::DynamoStore;
+use hookgate_backends::proxy::{Fault, FaultProxy, Plan, Protocol};
+use hookgate_interfaces::inspect::{Finding, Inspect as _};
+use hookgate_interfaces::store::search::scan_for;
+use hookgate_interfaces::store::{
     ClaimResult, ClaimStore as _, ClaimToken, Release, Settlement, StoreError,
 };
-use hookgate_backends::proxy::{Fault, FaultProxy, Plan, Protocol};
 
 use super::bench::{Dynamo, dynamodb, sdk_config, store};
 use crate::contract::{

@@ -7,9 +7,9 @@ use std::time::{Duration, SystemTime};
 
 use aws_config::SdkConfig;
 use aws_smithy_async::time::TimeSource;
-use hookgate_aws_backend::dynamodb::{DynamoSettings, DynamoStore};
-use hookgate_aws_backend::sqs::SqsQueue;
-use hookgate_backend::store::ClaimStore as _;
+use hookgate_aws::dynamodb::{DynamoSettings, DynamoStore};
+use hookgate_aws::sqs::SqsQueue;
+use hookgate_interfaces::store::ClaimStore as _;
 use hookgate_process::clock::{Clock as _, ManualClock};
 use http::{HeaderValue, Response};
 use hyper::server::conn::http1;

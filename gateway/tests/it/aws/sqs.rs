@@ -4,11 +4,11 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::time::Duration;
 
 use aws_sdk_sqs::types::QueueAttributeName;
-use hookgate_aws_backend::sqs::SqsQueue;
-use hookgate_backend::delivery::Message;
-use hookgate_backend::inspect::{Finding, Inspect as _, Inspection, Retention};
-use hookgate_backend::queue::{EventQueue as _, QueueError, SendResult};
+use hookgate_aws::sqs::SqsQueue;
 use hookgate_backends::proxy::{Fault, FaultProxy, Plan, Protocol};
+use hookgate_interfaces::inspect::{Finding, Inspect as _, Inspection, Retention};
+use hookgate_interfaces::queue::{EventQueue as _, QueueError, SendResult};
+use hookgate_message::Message;
 use hookgate_process::clock::{Deadline, SharedClock, SystemClock};
 
 use super::bench::{FIFO_ATTRIBUTES, Fifo, queue, shared_emulator, sqs};
@@ -328,7 +328,7 @@ async fn a_call_to_an_unresponsive_queue_times_out() {
     let (proxy, fifo) = queue_with_faults(Plan::always(Fault::Blackhole)).await;
     let at = format!("http://{}", proxy.address());
     let sdk_config =
-        hookgate_aws::configuration(&super::bench::aws_settings(&at), short_timeout).await;
+        hookgate_aws_client::configuration(&super::bench::aws_settings(&at), short_timeout).await;
     let credentials = aws_sdk_sqs::config::Credentials::new("test", "secret", None, None, "test");
     let credentials = aws_sdk_sqs::config::SharedCredentialsProvider::new(credentials);
     let sdk_config = sdk_config

@@ -10,14 +10,14 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use hookgate_backend::delivery::Message;
-use hookgate_backend::queue::{Browse, EventQueue, QueueError, SendResult};
-use hookgate_backend::store::memory::MemoryStore;
-use hookgate_backend::store::{
+use hookgate_interfaces::queue::{Browse, EventQueue, QueueError, SendResult};
+use hookgate_interfaces::store::memory::MemoryStore;
+use hookgate_interfaces::store::{
     ClaimRequest, ClaimResult, ClaimStore, ClaimToken, Release, ReopenRequest, Replication,
     Settlement, StoreError,
 };
-use hookgate_backend::{Backend, MemoryPair};
+use hookgate_interfaces::{Backend, MemoryPair};
+use hookgate_message::Message;
 use hookgate_process::clock::{Deadline, SharedClock};
 use tokio::sync::watch;
 use tokio::time::sleep;
@@ -286,7 +286,7 @@ impl ClaimStore for Faulty {
     async fn get_claim(
         &self,
         key: &str,
-    ) -> Result<Option<hookgate_backend::store::Claim>, StoreError> {
+    ) -> Result<Option<hookgate_interfaces::store::Claim>, StoreError> {
         self.store.get_claim(key).await
     }
 }

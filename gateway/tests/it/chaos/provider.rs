@@ -5,8 +5,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use hookgate_backend::delivery::Delivery;
 use hookgate_ingest::outcome::Outcome;
+use hookgate_plugin_host::delivery::Delivery;
 use http::{HeaderMap, HeaderValue, Method};
 use tokio::time::{Instant, sleep, timeout};
 

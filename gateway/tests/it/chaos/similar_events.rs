@@ -6,10 +6,10 @@ use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use hookgate_backend::delivery::Delivery;
-use hookgate_backend::queue::StoredMessage;
 use hookgate_ingest::outcome::Outcome;
 use hookgate_ingest::tenants::Source;
+use hookgate_interfaces::queue::StoredMessage;
+use hookgate_plugin_host::delivery::Delivery;
 use http::{HeaderMap, HeaderValue, Method};
 use tokio::time::{Instant, sleep, timeout};
 

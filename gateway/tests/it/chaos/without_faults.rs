@@ -4,8 +4,8 @@
 use std::cell::Cell;
 use std::time::Duration;
 
-use hookgate_backend::queue::Browse as _;
 use hookgate_ingest::outcome::Outcome;
+use hookgate_interfaces::queue::Browse as _;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::provider::delivery;

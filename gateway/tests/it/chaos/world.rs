@@ -8,14 +8,16 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use hookgate_backend::MemoryPair;
-use hookgate_backend::delivery::{Delivery, Event, Name, Ordering as Order, Verdict, Verification};
-use hookgate_backend::queue::StoredMessage;
+use hookgate_config::schema::Ordering as Order;
 use hookgate_ingest::pipeline::{Gateway, Timing};
 use hookgate_ingest::tenants::{
     ClaimOutage, IdentityRules, InFlightPolicy, NoEventId, ReadySource, RejectionRate,
     RepeatPolicy, SameIdPolicy, Source, SourcePolicy,
 };
+use hookgate_interfaces::MemoryPair;
+use hookgate_interfaces::queue::StoredMessage;
+use hookgate_message::Name;
+use hookgate_plugin_host::delivery::{Delivery, Event, Verdict, Verification};
 use hookgate_plugin_host::{CallResult, Manifest, Plugin, PluginFault, SourceSetup};
 use hookgate_process::clock::{Clock, SharedClock};
 use hookgate_telemetry::Telemetry;

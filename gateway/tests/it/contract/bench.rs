@@ -4,16 +4,15 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use hookgate_backend::MemoryPair;
-use hookgate_backend::delivery::Message;
-use hookgate_backend::queue::Browse;
-use hookgate_backend::queue::memory::MemoryQueue;
-use hookgate_backend::store::memory::MemoryStore;
 use hookgate_embedded::Embedded;
+use hookgate_interfaces::MemoryPair;
+use hookgate_interfaces::queue::Browse;
+use hookgate_interfaces::queue::memory::MemoryQueue;
+use hookgate_interfaces::store::memory::MemoryStore;
+use hookgate_message::Message;
 use hookgate_process::clock::{Clock as _, ManualClock, SharedClock};
 
 use super::{DEDUP_WINDOW, QueueBench, StoreBench, Time};
-
 pub use crate::aws::bench::{dynamodb, sqs, store_and_queue as aws};
 pub use crate::postgres::queue::bench::{direct as postgres_queue, pooled as pgbouncer_queue};
 pub use crate::postgres::{direct as postgres, pooled as pgbouncer};

@@ -3,11 +3,11 @@
 //!
 //! The single-transaction cases also make separate calls, because a database may have been used in either way before.
 
-use hookgate_backend::queue::{EventQueue as _, SendResult};
-use hookgate_backend::store::{
+use hookgate_interfaces::queue::{EventQueue as _, SendResult};
+use hookgate_interfaces::store::{
     Claim, ClaimResult, ClaimState, ClaimStore as _, ClaimToken, Release,
 };
-use hookgate_backend::{AcceptRequest, AcceptResult, AtomicAccept};
+use hookgate_interfaces::{AcceptRequest, AcceptResult, AtomicAccept};
 
 use super::{
     LEASE, QueueBench, StoreBench, TTL, accepted_claim, message, processing_claim, request,
@@ -94,7 +94,7 @@ impl FusedBench for super::bench::Bench<hookgate_embedded::Embedded> {
 }
 
 impl FusedBench for crate::postgres::queue::bench::QueueFixture {
-    type Atomic = hookgate_postgres_backend::PostgresPair;
+    type Atomic = hookgate_postgres::PostgresPair;
 
     fn atomic(&self) -> &Self::Atomic {
         &self.pair

@@ -6,14 +6,14 @@
 
 use std::time::Duration;
 
-use hookgate_backend::queue::{QueueError, SendResult};
+use hookgate_interfaces::queue::{QueueError, SendResult};
 
 use super::{LEASE, QueueBench, message, unique_key};
 
 const WINDOW_MARGIN: Duration = Duration::from_millis(1);
 
 async fn send(bench: &impl QueueBench, id: &str, group: &str, body: &str) -> SendResult {
-    use hookgate_backend::queue::EventQueue as _;
+    use hookgate_interfaces::queue::EventQueue as _;
     let lease = bench.lease(super::TTL);
     let send_result = bench.queue().send(&message(id, group, body), &lease).await;
     send_result.unwrap()
@@ -107,7 +107,7 @@ async fn equal_ids_of_two_generations_are_two_messages(bench: impl QueueBench) {
 }
 
 async fn an_owner_whose_lease_ended_does_not_send(bench: impl QueueBench) {
-    use hookgate_backend::queue::EventQueue as _;
+    use hookgate_interfaces::queue::EventQueue as _;
     let id = unique_key("ended");
     let lease = bench.lease(LEASE);
     bench.advance_time(LEASE + WINDOW_MARGIN).await;

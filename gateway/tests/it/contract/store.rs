@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-use hookgate_backend::store::{
+use hookgate_interfaces::store::{
     Claim, ClaimRequest, ClaimResult, ClaimState, ClaimStore as _, ClaimToken, ContentDigests,
     Release, ReopenRequest,
 };

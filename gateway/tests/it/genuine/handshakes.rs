@@ -1,7 +1,8 @@
 //! Tests that URL verification requests (handshakes) get the response that each provider requires, and that no event is
 //! mistaken for a handshake.
 
-use hookgate_backend::delivery::{RejectKind, Response, Verdict};
+use hookgate_message::Response;
+use hookgate_plugin_host::delivery::{RejectKind, Verdict};
 use http::Method;
 
 use super::{

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use hookgate_backend::delivery::{Delivery, Event, Verdict};
+use hookgate_plugin_host::delivery::{Delivery, Event, Verdict};
 use hookgate_plugin_host::{SignedBody, sample};
 
 use super::gzip;

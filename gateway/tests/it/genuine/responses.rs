@@ -1,8 +1,8 @@
 //! Tests the responses that providers require, and how long providers keep retrying.
 
-use hookgate_backend::delivery::RejectKind;
 use hookgate_ingest::outcome::{HttpResponse, Outcome};
 use hookgate_plugin_host::Plugin as _;
+use hookgate_plugin_host::delivery::RejectKind;
 
 use crate::presets::{SHIPPED, shipped_plugin};
 

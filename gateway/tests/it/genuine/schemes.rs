@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use data_encoding::{BASE64, BASE64URL_NOPAD, HEXLOWER};
-use hookgate_backend::delivery::{RejectKind, Verdict};
+use hookgate_plugin_host::delivery::{RejectKind, Verdict};
 use hookgate_plugin_host::manifest::ChallengeSpec;
 use hookgate_plugin_host::{Plugin as _, Sandbox, SandboxLimits};
 use http::Method;

@@ -8,12 +8,12 @@ mod plans;
 use std::time::Duration;
 
 use bench::{QueueFixture, VISIBILITY_TIMEOUT, direct, pooled};
-use hookgate_backend::delivery::Message;
-use hookgate_backend::queue::consume::{QueueId, QueuePolicy};
-use hookgate_backend::queue::{EventQueue as _, SendResult, TenantId};
-use hookgate_delivery::broker::{Broker as _, BrokerError, Pulled};
-use hookgate_postgres::testing::until;
-use hookgate_postgres_backend::{PostgresBroker, PostgresQueue};
+use hookgate_interfaces::queue::consume::{QueueId, QueuePolicy};
+use hookgate_interfaces::queue::{EventQueue as _, SendResult, TenantId};
+use hookgate_message::Message;
+use hookgate_policy::broker::{Broker as _, BrokerError, Pulled};
+use hookgate_postgres::{PostgresBroker, PostgresQueue};
+use hookgate_postgres_client::testing::until;
 use hookgate_process::clock::{Deadline, SharedClock, SystemClock};
 
 use crate::contract::{TTL, Time as _, message, unique_key};

@@ -4,8 +4,8 @@
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use hookgate_backend::delivery::EventKey;
 use hookgate_backends::redis::{Redis, RedisCluster};
+use hookgate_interfaces::identity::EventKey;
 use hookgate_process::clock::{SharedClock, SystemClock};
 use hookgate_redis::{RedisSettings, RedisStore};
 

@@ -5,10 +5,10 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use hookgate_backend::store::{
+use hookgate_backends::proxy::{Fault, FaultProxy, Plan, Protocol};
+use hookgate_interfaces::store::{
     ClaimRequest, ClaimResult, ClaimState, ClaimStore as _, Release, Settlement,
 };
-use hookgate_backends::proxy::{Fault, FaultProxy, Plan, Protocol};
 use hookgate_redis::RedisStore;
 use tokio::task::JoinSet;
 

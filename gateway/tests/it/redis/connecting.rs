@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use hookgate_backend::store::{ClaimResult, ClaimStore as _, StoreError};
 use hookgate_backends::redis::Sentinel;
+use hookgate_interfaces::store::{ClaimResult, ClaimStore as _, StoreError};
 use hookgate_redis::RedisSettings;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::time::timeout;

@@ -7,10 +7,10 @@ use crate::contract::unique_key;
 /// The time that is substituted into the scripts, in milliseconds since the Unix epoch.
 const NOW_MS: u64 = 1_900_000_000_500;
 
-const CLAIM_SCRIPT: &str = include_str!("../../../../crates/redis/src/claim.lua");
-const SETTLE_SCRIPT: &str = include_str!("../../../../crates/redis/src/settle.lua");
-const FORGET_SCRIPT: &str = include_str!("../../../../crates/redis/src/forget.lua");
-const LOOKUP_SCRIPT: &str = include_str!("../../../../crates/redis/src/look.lua");
+const CLAIM_SCRIPT: &str = include_str!("../../../../crates/storage/redis/src/claim.lua");
+const SETTLE_SCRIPT: &str = include_str!("../../../../crates/storage/redis/src/settle.lua");
+const FORGET_SCRIPT: &str = include_str!("../../../../crates/storage/redis/src/forget.lua");
+const LOOKUP_SCRIPT: &str = include_str!("../../../../crates/storage/redis/src/look.lua");
 
 /// Runs a script with the server time set to `now`, and returns the lines of its reply.
 fn run(script: &str, now: u64, key: &str, arguments: &[&str]) -> Vec<String> {

@@ -3,10 +3,10 @@
 
 use std::time::{Duration, Instant};
 
-use hookgate_backend::store::{
+use hookgate_backends::proxy::{Fault, FaultProxy, Plan, Protocol};
+use hookgate_interfaces::store::{
     ClaimRequest, ClaimResult, ClaimState, ClaimStore as _, Replication, Settlement, StoreError,
 };
-use hookgate_backends::proxy::{Fault, FaultProxy, Plan, Protocol};
 use hookgate_redis::{RedisSettings, RedisStore};
 use rustix::process::Signal;
 
@@ -143,7 +143,7 @@ async fn every_call_takes_one_round_trip() {
     for warm in [true, false] {
         let before = proxy.requests();
         store.claim(&own_request).await.unwrap();
-        let release = hookgate_backend::store::Release::EndLease;
+        let release = hookgate_interfaces::store::Release::EndLease;
         store
             .release(&own_request.key, own_request.token, release)
             .await

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use hookgate_backend::store::{ClaimResult, ClaimStore as _, StoreError};
 use hookgate_backends::redis::{FREE_PORT, Redis, RedisCluster, Sentinel};
+use hookgate_interfaces::store::{ClaimResult, ClaimStore as _, StoreError};
 use hookgate_redis::{RedisSettings, RedisStore};
 
 use super::{server, server_key, settings, store};

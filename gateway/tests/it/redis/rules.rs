@@ -7,8 +7,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use hookgate_backend::store::memory::MemoryStore;
-use hookgate_backend::store::{
+use hookgate_interfaces::store::memory::MemoryStore;
+use hookgate_interfaces::store::{
     Claim, ClaimResult, ClaimStore, ClaimToken, Release, ReopenRequest, Settlement,
 };
 use hookgate_process::clock::{Clock as _, SystemClock};
@@ -40,7 +40,7 @@ struct Run {
 
 /// A randomly chosen call, which is made on both stores.
 enum Call {
-    Claim(Box<hookgate_backend::store::ClaimRequest>),
+    Claim(Box<hookgate_interfaces::store::ClaimRequest>),
     Settle(Box<Settlement>),
     Release(ClaimToken, Release),
     Forget(ReopenRequest),
@@ -70,7 +70,7 @@ impl Run {
         }
     }
 
-    fn random_claim(&mut self) -> hookgate_backend::store::ClaimRequest {
+    fn random_claim(&mut self) -> hookgate_interfaces::store::ClaimRequest {
         let leases = [0, 20, 20, 3600].map(Duration::from_secs);
         let mut claim = request(&self.key);
         claim.token = self.random_token();

@@ -1,7 +1,7 @@
 //! Tests the search by a provider's id with many pages, an unusual key prefix, and a user who may not scan.
 
-use hookgate_backend::store::search::scan_for;
-use hookgate_backend::store::{ClaimStore as _, ClaimToken, Settlement};
+use hookgate_interfaces::store::search::scan_for;
+use hookgate_interfaces::store::{ClaimStore as _, ClaimToken, Settlement};
 use hookgate_process::clock::{Clock as _, SystemClock};
 use hookgate_redis::{Password, RedisSettings};
 

@@ -1,8 +1,8 @@
 //! Tests the checks that the Redis store runs at startup, and the messages that the operator sees.
 
-use hookgate_backend::inspect::{Finding, FindingSeverity, Inspect as _};
-use hookgate_backend::store::{ClaimResult, ClaimStore as _};
 use hookgate_backends::redis::FREE_PORT;
+use hookgate_interfaces::inspect::{Finding, FindingSeverity, Inspect as _};
+use hookgate_interfaces::store::{ClaimResult, ClaimStore as _};
 use hookgate_redis::{Password, RedisOpenError, RedisSettings, RedisStore};
 
 use super::bench::shared;
@@ -272,7 +272,7 @@ async fn a_record_is_human_readable_and_expires_automatically() {
         0,
         "hello",
     );
-    let settlement = hookgate_backend::store::Settlement {
+    let settlement = hookgate_interfaces::store::Settlement {
         key: own_request.key.clone(),
         claim: settled_claim.clone(),
     };

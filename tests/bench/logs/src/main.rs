@@ -3,12 +3,12 @@
 //! One thread writes batches and waits for each sync, like the gateway's writer. `TMPDIR` selects the disk.
 
 // The storage module imports its fail points from a crate of this name.
-extern crate self as hookgate_backend;
+extern crate self as hookgate_interfaces;
 
 mod writers;
 
 // The storage module is private to its crate, so its sources are compiled here.
-#[path = "../../../../crates/embedded/src"]
+#[path = "../../../../crates/storage/embedded/src"]
 #[allow(dead_code, reason = "only appends are measured")]
 mod embedded {
     pub mod storage;

@@ -16,7 +16,10 @@ use crate::report::{self, Table, to_f64};
 /// Each stage, with parts of the names of its functions.
 const STAGES: [(&str, &[&str]); 10] = [
     ("plugin", &["hookgate_plugin_host::", "wasmtime"]),
-    ("ingest", &["hookgate_ingest::", "hookgate_backend::"]),
+    (
+        "ingest",
+        &["hookgate_ingest::", "hookgate_interfaces::identity"],
+    ),
     ("embedded database", &["hookgate_embedded::"]),
     ("parking store", &["hookgate_parking::"]),
     ("history", &["hookgate_history::"]),

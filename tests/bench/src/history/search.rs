@@ -121,9 +121,9 @@ fn time_command(gateway: &str, config: &Path, command: &str) -> Result<Duration>
 
 /// Opens the history that a configuration file names.
 pub fn open(config: &Path) -> Result<(HistoryStore, Retention)> {
-    let loaded = hookgate_settings::open(config).map_err(|problems| problems.to_string())?;
+    let loaded = hookgate_config_file::open(config).map_err(|problems| problems.to_string())?;
     let settings = loaded
-        .history(&hookgate_settings::secret::ProcessEnvironment)
+        .history(&hookgate_config_file::secret::ProcessEnvironment)
         .map_err(|problems| problems.to_string())?;
     let settings = settings.ok_or("no history")?;
     Ok((

@@ -9,8 +9,8 @@ use std::process::Stdio;
 use std::time::{Duration, UNIX_EPOCH};
 
 use aws_sdk_sqs::types::Message;
-use hookgate_backend::failpoint::{BEFORE_CHECKPOINT, INSIDE_LONG_TASK, INSIDE_MIGRATION};
-use hookgate_backend::queue::consume::{QueueId, ReceiptHandle};
+use hookgate_interfaces::failpoint::{BEFORE_CHECKPOINT, INSIDE_LONG_TASK, INSIDE_MIGRATION};
+use hookgate_interfaces::queue::consume::{QueueId, ReceiptHandle};
 use hookgate_tests::assert::assert_contains;
 use hookgate_tests::gateway::{Gateway, StartError, command};
 use hookgate_tests::provider::Connection;

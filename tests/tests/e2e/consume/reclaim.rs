@@ -5,7 +5,7 @@ use std::fs;
 use std::iter::repeat_with;
 
 use aws_sdk_sqs::types::Message;
-use hookgate_backend::failpoint::{AFTER_RELOCATION, BEFORE_CHECKPOINT, BEFORE_RECLAIM};
+use hookgate_interfaces::failpoint::{AFTER_RELOCATION, BEFORE_CHECKPOINT, BEFORE_RECLAIM};
 use hookgate_tests::poll::until;
 use serde_json::Value;
 

@@ -5,7 +5,7 @@ use std::os::unix::process::ExitStatusExt as _;
 use std::time::{Duration, Instant};
 
 use aws_sdk_sqs::types::Message;
-use hookgate_backend::failpoint::{AFTER_COMMIT, BEFORE_COMMIT, INSIDE_COMMIT};
+use hookgate_interfaces::failpoint::{AFTER_COMMIT, BEFORE_COMMIT, INSIDE_COMMIT};
 use hookgate_tests::poll::{DEADLINE, until};
 
 use super::QueueSite;

@@ -4,7 +4,7 @@
 //! A seed reproduces the plan but not the machine's timing, so reproducing a failure may take several runs of its seed.
 
 use fastrand::Rng;
-use hookgate_backend::failpoint;
+use hookgate_interfaces::failpoint;
 use hookgate_tests::provider::Signed;
 use hookgate_tests::sign;
 

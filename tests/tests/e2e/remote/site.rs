@@ -8,7 +8,8 @@ use std::time::Duration;
 
 use aws_sdk_sqs::config::{Credentials, SharedCredentialsProvider};
 use aws_sdk_sqs::types::{DeleteMessageBatchRequestEntry, MessageSystemAttributeName};
-use hookgate_aws::{self as aws, AwsSettings};
+use hookgate_aws_client as aws;
+use hookgate_aws_client::AwsSettings;
 use hookgate_backends::aws::Aws;
 use hookgate_backends::postgres::Postgres;
 use hookgate_backends::proxy::{FaultProxy, Plan, Protocol};

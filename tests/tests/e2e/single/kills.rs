@@ -1,6 +1,6 @@
 //! Kills or stops the single process under load. No accepted event may be lost, and each key must keep its order.
 
-use hookgate_delivery::failpoint as worker;
+use hookgate_policy::failpoint as worker;
 use hookgate_tests::poll::DEADLINE;
 
 use super::load::{Load, filter_by_key};
@@ -9,10 +9,10 @@ use super::*;
 /// The fail points of both halves. An empty name stands for SIGKILL at a random moment.
 const FAIL_POINTS: [&str; 10] = [
     "",
-    hookgate_backend::failpoint::BEFORE_COMMIT,
-    hookgate_backend::failpoint::INSIDE_COMMIT,
-    hookgate_backend::failpoint::AFTER_COMMIT,
-    hookgate_backend::failpoint::BEFORE_ANSWER,
+    hookgate_interfaces::failpoint::BEFORE_COMMIT,
+    hookgate_interfaces::failpoint::INSIDE_COMMIT,
+    hookgate_interfaces::failpoint::AFTER_COMMIT,
+    hookgate_interfaces::failpoint::BEFORE_ANSWER,
     worker::AFTER_RECEIVE,
     worker::BEFORE_EFFECT,
     worker::AFTER_EFFECT,

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use hookgate_backends::postgres::{Postgres, Sql};
-use hookgate_postgres::testing;
+use hookgate_postgres_client::testing;
 use hookgate_tests::assert::assert_contains;
 use hookgate_tests::poll::until_within;
 use hookgate_tests::worker::Worker;

@@ -1,7 +1,7 @@
 //! Tests the backlog with real workers and stores: kills at each of its fail points, and the upgrade and rollback of a
 //! shared store. `make chaos` runs more seeds.
 
-use hookgate_delivery::failpoint as at;
+use hookgate_policy::failpoint as at;
 use hookgate_tests::assert::assert_contains;
 use hookgate_tests::poll::until;
 

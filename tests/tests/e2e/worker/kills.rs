@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use hookgate_delivery::failpoint;
+use hookgate_policy::failpoint;
 use hookgate_tests::poll::until;
 use rustix::process::Signal;
 use tokio::task::JoinSet;

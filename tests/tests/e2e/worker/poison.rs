@@ -4,7 +4,8 @@
 
 use std::ops::Range;
 
-use hookgate_delivery::failpoint::{self as at, ALL};
+use hookgate_policy::failpoint as at;
+use hookgate_policy::failpoint::ALL;
 use hookgate_tests::poll::DEADLINE;
 
 use super::*;

@@ -8,10 +8,11 @@ mod merge;
 mod relay;
 
 use hookgate_backends::postgres::Sql;
-use hookgate_delivery::clock::wall_ms;
-use hookgate_delivery::testing::{rejection, sample, try_hold};
+use hookgate_backlog::testing::{rejection, try_hold};
 use hookgate_parking::postgres::PostgresParking;
-use hookgate_postgres::DatabaseSettings;
+use hookgate_policy::clock::wall_ms;
+use hookgate_policy::testing::sample;
+use hookgate_postgres_client::DatabaseSettings;
 use hookgate_tests::assert::assert_contains;
 use hookgate_tests::files;
 use hookgate_tests::gateway::built_path;

@@ -5,10 +5,10 @@ use std::fs::File;
 use std::io::{self, Read as _, Write};
 use std::path::{Path, PathBuf};
 
+use hookgate_api::{EMPTY_PLAN, MAX_VALIDATED_CHANGES};
 use hookgate_config::problem::io_reason;
-use hookgate_control::{EMPTY_PLAN, MAX_VALIDATED_CHANGES};
 use hookgate_message::escape;
-use hookgate_recovery::restore::count_with_noun;
+use hookgate_repair::restore::count_with_noun;
 use hookgate_worker::hosted::commands::{PlanArgs, plan_id};
 use http::{HeaderValue, Method, StatusCode, header};
 use percent_encoding::percent_decode_str;

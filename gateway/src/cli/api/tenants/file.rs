@@ -7,12 +7,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 use std::sync::LazyLock;
 
+use hookgate_api::RoutingSettings;
 use hookgate_config::document::{describe_serde_error, syntax};
 use hookgate_config::problem::{KeyPath, nearest_name_hint};
-use hookgate_control::RoutingSettings;
+use hookgate_config::schema::{
+    DestinationSettings, Limits, RouteSettings, SourceSettings, WrittenAccount,
+};
 use hookgate_message::escape;
 use hookgate_plugin_host::file::json_text;
-use hookgate_schema::{DestinationSettings, Limits, RouteSettings, SourceSettings, WrittenAccount};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value, json};
@@ -28,7 +30,7 @@ pub(super) const ACCOUNTS_TABLE: &str = "accounts";
 
 /// The fields of the tenant itself, such as `state`. `inherit` is an instruction, not a setting.
 pub(super) static TENANT_FIELDS: LazyLock<Vec<String>> = LazyLock::new(|| {
-    let document = hookgate_control::openapi();
+    let document = hookgate_api::openapi();
     let fields = entries(&document["components"]["schemas"]["TenantSettings"]["properties"]);
     let names = fields.map(|(name, _)| name.clone());
     names.filter(|name| name != "inherit").collect()

@@ -2,9 +2,9 @@
 
 use std::path::Path;
 
-use hookgate_schema::api::{ApiValue as _, Kind};
-use hookgate_schema::{DestinationSettings, SourceSettings};
-use hookgate_settings::secret::SecretRef;
+use hookgate_config::schema::api::{ApiValue as _, Kind};
+use hookgate_config::schema::{DestinationSettings, SourceSettings};
+use hookgate_config_file::secret::SecretRef;
 use serde_json::Value;
 
 use super::file::format_toml_key;

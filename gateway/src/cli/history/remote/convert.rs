@@ -1,7 +1,8 @@
 //! Converts the API's responses to the store's types, so that the commands print both in the same way.
 
 use data_encoding::BASE64;
-use hookgate_control::{self as api, GapList, Timestamp};
+use hookgate_api as api;
+use hookgate_api::{GapList, Timestamp};
 use hookgate_history::{
     EventSummary, Filter, Gap, Payload, RemovedPeriod, Renewal, Replay, ReplayFailure,
     ReplayProgress, ReplayRequest, State, Timeline, TimelineEntry,

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::io::Write;
 use std::path::Path;
 
-use hookgate_control::ControlStore;
+use hookgate_api::ControlStore;
 use hookgate_history::{Filter, Order, Page, Scan, SearchTerm};
 use uuid::Uuid;
 

@@ -3,12 +3,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use hookgate_backend::delivery::Message;
-use hookgate_backend::queue::consume::{QueueId, QueuePolicy};
 use hookgate_backends::postgres::Sql;
-use hookgate_postgres::DatabaseSettings;
-use hookgate_postgres::testing::migrated;
-use hookgate_postgres_backend::{PostgresBroker, PostgresPair, PostgresQueue, PostgresStore};
+use hookgate_interfaces::queue::consume::{QueueId, QueuePolicy};
+use hookgate_message::Message;
+use hookgate_postgres::{PostgresBroker, PostgresPair, PostgresQueue, PostgresStore};
+use hookgate_postgres_client::DatabaseSettings;
+use hookgate_postgres_client::testing::migrated;
 use hookgate_process::clock::{Clock as _, ManualClock, SharedClock};
 
 use crate::contract::{DEDUP_WINDOW, QueueBench, StoreBench, Time};

@@ -4,14 +4,14 @@ use std::collections::HashMap;
 use std::sync::{Arc, Mutex};
 
 use futures_util::future::join_all;
-use hookgate_backend::inspect::Inspect as _;
-use hookgate_backend::queue::consume::{QueueId, QueuePolicy};
-use hookgate_backend::store::ClaimToken;
-use hookgate_backend::{AcceptRequest, AcceptResult, AtomicAccept as _};
 use hookgate_backends::postgres::Postgres;
-use hookgate_delivery::broker::{Broker as _, Pulled};
-use hookgate_postgres::testing::{migrated, migrated_at, until};
-use hookgate_postgres_backend::{PostgresBroker, PostgresPair};
+use hookgate_interfaces::inspect::Inspect as _;
+use hookgate_interfaces::queue::consume::{QueueId, QueuePolicy};
+use hookgate_interfaces::store::ClaimToken;
+use hookgate_interfaces::{AcceptRequest, AcceptResult, AtomicAccept as _};
+use hookgate_policy::broker::{Broker as _, Pulled};
+use hookgate_postgres::{PostgresBroker, PostgresPair};
+use hookgate_postgres_client::testing::{migrated, migrated_at, until};
 use hookgate_process::clock::{Clock as _, SystemClock};
 
 use super::bench::{VISIBILITY_TIMEOUT, direct, open};

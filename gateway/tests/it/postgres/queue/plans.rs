@@ -1,7 +1,7 @@
 //! No operation reads more of a deep queue than of a shallow one, although the statistics describe an empty queue.
 
 use hookgate_backends::postgres::{Postgres, Sql};
-use hookgate_postgres::testing::migrated;
+use hookgate_postgres_client::testing::migrated;
 
 /// Each operation as a statement. A worker uses `read` for the contents that a receive leaves out.
 const OPERATIONS: [(&str, &str); 6] = [

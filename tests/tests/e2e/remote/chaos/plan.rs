@@ -6,8 +6,8 @@
 use std::time::Duration;
 
 use fastrand::Rng;
-use hookgate_backend::failpoint;
 use hookgate_backends::proxy::{self, Fault};
+use hookgate_interfaces::failpoint;
 use hookgate_tests::provider::Signed;
 
 use super::super::site::{RemoteSite, StoreKind};

@@ -173,7 +173,7 @@ async fn the_api_accepts_the_same_setting_keys_as_the_configuration_file() {
         "scope",
         "tenant",
     ];
-    let schemas = &hookgate_control::openapi()["components"]["schemas"];
+    let schemas = &hookgate_api::openapi()["components"]["schemas"];
     let page = include_str!("../../../../../docs/reference/configuration.md");
     for (schema, heading) in [
         ("SourceSettings", "`[tenants.TENANT.sources.SOURCE]`"),

@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use hookgate_config_file::secret::ProcessEnvironment;
 use hookgate_history::{EventRecord, HistoryStore, Record};
 use hookgate_message::{Message, attribute};
-use hookgate_settings::secret::ProcessEnvironment;
 use hookgate_tests::poll::{until_within, until_zero};
 use uuid::Uuid;
 
@@ -42,7 +42,7 @@ fn record(number: usize) -> Record {
 async fn site_with(history: &str, application: &Application, count: usize) -> SingleSite {
     let site = SingleSite::new(&(application.tenant("acme", "") + history));
     site.write("history.toml", history);
-    let loaded = hookgate_settings::open(&site.path().join("history.toml")).unwrap();
+    let loaded = hookgate_config_file::open(&site.path().join("history.toml")).unwrap();
     let settings = loaded.history(&ProcessEnvironment).unwrap().unwrap();
     let write = move || {
         let mut store = HistoryStore::create(&settings.location).unwrap();

@@ -5,9 +5,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use hookgate_backend::delivery::Message;
-use hookgate_backend::queue::EventQueue as _;
 use hookgate_embedded::Embedded;
+use hookgate_interfaces::queue::EventQueue as _;
+use hookgate_message::Message;
 use hookgate_process::clock::{Deadline, SharedClock, SystemClock};
 use serde_json::json;
 

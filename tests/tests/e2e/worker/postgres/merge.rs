@@ -106,7 +106,8 @@ async fn events_wait_for_their_bucket_and_their_staged_files_merge_into_one_row_
     let bucket = format!("s3://lake-{}", shop.account);
     shop.edit("s3://lake", &bucket);
     shop.edit("linger = \"5s\"", &format!("endpoint = '{endpoint}'"));
-    let golden = include_str!("../../../../../crates/destinations/src/merge/golden/snowflake.sql");
+    let golden =
+        include_str!("../../../../../crates/deliver/destinations/src/merge/golden/snowflake.sql");
     assert_eq!(
         run_cli(shop.path(), "destinations statements history", 0).await,
         golden.replace("s3://lake", &bucket)

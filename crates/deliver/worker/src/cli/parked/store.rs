@@ -1,0 +1,132 @@
+//! Gives commands access to the parking store: a DynamoDB table, a PostgreSQL database, a stopped worker's file, the
+//! admin listener of the running worker that has the file open, or the management API.
+
+use std::sync::Arc;
+
+use hookgate_backlog::command::{
+    Audit, Command, DetailedReport, RelatedStores, SkipUnit, scope_of,
+};
+use hookgate_backlog::{Parking as _, ParkingError};
+use hookgate_migrate::parking::old_keys;
+use hookgate_parking::any::{AnyParking, ParkingSettings};
+use hookgate_policy::clock::wall_ms;
+use http::{Method, StatusCode};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use tokio::task::spawn_blocking;
+
+use crate::admin::AdminEndpoint;
+use crate::cli::admin_client::{COMMAND_TIMEOUT, send_request};
+use crate::cli::locator::{RemoteParking, WorkerLocator};
+use crate::cli::{CommandError, command_failure};
+
+pub(crate) enum ParkingAccess {
+    Store(AnyParking),
+    Worker(Box<AdminEndpoint>),
+    Remote(Arc<dyn RemoteParking>),
+}
+
+impl ParkingAccess {
+    pub async fn open(config: &impl WorkerLocator, writes: bool) -> Result<Self, CommandError> {
+        if let Some(remote) = outside_runtime(|| config.remote_parking())? {
+            return Ok(Self::Remote(remote));
+        }
+        let (settings, proxy) = outside_runtime(|| config.parking())?;
+        let open_result = match &settings {
+            ParkingSettings::File(directory) => {
+                if !writes {
+                    hide_panics_of_redb();
+                }
+                Box::pin(old_keys::open_file_for_command(directory, writes)).await
+            }
+            remote => AnyParking::open(remote, proxy).await,
+        };
+        match open_result {
+            Err(ParkingError::InUse(_)) => {
+                Ok(Self::Worker(outside_runtime(|| config.endpoint())?.into()))
+            }
+            opened => opened.map(Self::Store).map_err(command_failure),
+        }
+    }
+
+    /// Returns whether the store is the file of a worker that is not running.
+    pub fn is_stopped_worker(&self) -> bool {
+        matches!(self, Self::Store(AnyParking::File(_)))
+    }
+
+    /// Runs a command on one page of keys. `plan` is that of the page's dry run, which only the management API has.
+    pub async fn page(
+        &self,
+        (command, destination): (&Command, Option<&str>),
+        unit: SkipUnit,
+        related: &RelatedStores,
+        plan: Option<String>,
+    ) -> Result<DetailedReport, CommandError> {
+        match self {
+            Self::Store(parking) => {
+                (old_keys::expect_no_old_keys(parking).await).map_err(command_failure)?;
+                let scope = scope_of(destination);
+                let page = Box::pin(command.page_in(parking, scope, unit, related, wall_ms()));
+                page.await.map_err(command_failure)
+            }
+            Self::Remote(remote) => {
+                let remote = Arc::clone(remote);
+                let command = command.clone();
+                let destination = destination.map(str::to_owned);
+                let page =
+                    move || remote.page(&command, destination.as_deref(), unit, plan.as_deref());
+                spawn_blocking(page).await.map_err(command_failure)?
+            }
+            Self::Worker(worker) => {
+                post(worker, "/parked/command", &(destination, unit, command)).await
+            }
+        }
+    }
+
+    pub async fn audit(&self, limit: usize) -> Result<Vec<Audit>, CommandError> {
+        match self {
+            Self::Store(parking) => parking.audit(limit).await.map_err(command_failure),
+            Self::Worker(worker) => post(worker, "/parked/audit", &limit).await,
+            Self::Remote(remote) => outside_runtime(|| remote.audit(limit)),
+        }
+    }
+}
+
+/// Runs a call of a [`WorkerLocator`] on another thread. It may block on a runtime of its own to fetch secrets from AWS.
+pub(super) fn outside_runtime<T: Send>(call: impl FnOnce() -> T + Send) -> T {
+    std::thread::scope(|scope| scope.spawn(call).join())
+        .unwrap_or_else(|panic| std::panic::resume_unwind(panic))
+}
+
+/// Suppresses redb's panic output, so that it does not precede the error message about a damaged file.
+fn hide_panics_of_redb() {
+    let previous_hook = std::panic::take_hook();
+    std::panic::set_hook(Box::new(move |panic| {
+        if panic
+            .location()
+            .is_none_or(|at| !at.file().contains("/redb"))
+        {
+            previous_hook(panic);
+        }
+    }));
+}
+
+/// Posts a command to the running worker and parses the JSON response.
+async fn post<T: DeserializeOwned>(
+    worker: &AdminEndpoint,
+    path: &str,
+    request: &impl Serialize,
+) -> Result<T, CommandError> {
+    let body = serde_json::to_vec(request).map_err(command_failure)?;
+    match send_request(worker, Method::POST, path, body, COMMAND_TIMEOUT).await? {
+        (StatusCode::OK, body) => serde_json::from_slice(&body).map_err(command_failure),
+        (StatusCode::NOT_FOUND, _) => Err(command_failure(
+            "the running worker is older than this command\n\
+             hint: restart the worker with this release, or run the command from the worker's release",
+        )),
+        (_, body) => Err(command_failure(format!(
+            "the worker returned an error: {}",
+            String::from_utf8_lossy(&body)
+        ))),
+    }
+}

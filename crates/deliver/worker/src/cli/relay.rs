@@ -1,0 +1,138 @@
+//! The commands that take a relay's file.
+
+use std::io::Write;
+use std::path::Path;
+use std::time::Duration;
+
+use hookgate_config::problem::{KeyPath, Problem, Problems};
+use hookgate_policy::log_target;
+use hookgate_process::signals::StopSignals;
+use tokio::runtime::Runtime;
+use tokio::signal::unix::{SignalKind, signal};
+use tokio_util::sync::CancellationToken;
+
+use super::admin_client::forward;
+use super::test_destination::{find, send_sample};
+use super::{CONFIG, CommandError, announce_ready, command_failure, runtime};
+use crate::admin::AdminEndpoint;
+use crate::check::check_destination;
+use crate::config::relay::reloadable::ReloadableFile;
+use crate::config::{self, MigrationTargets};
+use crate::error::StartError;
+use crate::relay::Relay;
+use crate::relay_process;
+
+/// The location of a relay's configuration: a file, or `env:NAME`.
+#[derive(Debug, Clone, Copy)]
+pub struct RelayConfig<'a>(pub &'a Path);
+
+fn config_error(problems: impl std::fmt::Display) -> CommandError {
+    (CONFIG, problems.to_string())
+}
+
+impl<'a> RelayConfig<'a> {
+    /// Returns `None` unless the configuration has `[outbox]`.
+    pub fn find(path: &'a Path) -> Option<Self> {
+        config::relay::is_relay(path).then_some(Self(path))
+    }
+
+    /// Publishes the outbox until SIGTERM or SIGINT.
+    pub fn run(self, out: &mut dyn Write) -> Result<(), CommandError> {
+        let runtime = runtime()?;
+        // Without a handler, SIGHUP would end the process.
+        let hangup = runtime.block_on(async { signal(SignalKind::hangup()) });
+        let hangup = hangup.map_err(command_failure)?;
+        let mut file = ReloadableFile::new(self.0);
+        let loaded = file.load().map_err(config_error)?;
+        relay_process::log_problems(&loaded.problems);
+        let stop = CancellationToken::new();
+        let relay = relay_process::run(loaded.settings, file, hangup, stop.clone(), |at| {
+            tracing::info!(target: log_target::WORKER, "publishing the outbox");
+            announce_ready(&format!("admin http://{at}"), out);
+        });
+        run_until_signal(runtime, &stop, relay)
+    }
+
+    /// Returns the problems of the file and, unless `offline` is set, those of the outbox and the destinations.
+    pub fn check(self, offline: bool, live: bool) -> Problems {
+        let mut loaded = match config::relay::load(self.0, offline) {
+            Ok(loaded) => loaded,
+            Err(problems) => return problems,
+        };
+        if !offline {
+            loaded.problems.add_all(match runtime() {
+                Ok(runtime) => runtime.block_on(check_backends(&loaded.settings, live)),
+                Err((_, message)) => vec![Problem::error(KeyPath::default(), message)],
+            });
+            loaded.document.locate(&mut loaded.problems);
+        }
+        loaded.problems
+    }
+
+    /// Returns the relay's databases.
+    pub fn migration_targets(self) -> Result<MigrationTargets, CommandError> {
+        config::relay::load_migration_targets(self.0).map_err(config_error)
+    }
+
+    /// Returns how to reach the running relay.
+    pub fn endpoint(self) -> Result<AdminEndpoint, CommandError> {
+        config::relay::load_endpoint(self.0, true).map_err(config_error)
+    }
+
+    /// Checks that the running relay responds. Its database is not checked, because a restart would not fix an outage.
+    pub fn check_liveness(self, out: &mut dyn Write) -> Result<(), CommandError> {
+        // `/healthz` needs no token, and an outage of its secret store must not make a healthy relay fail its check.
+        let endpoint = config::relay::load_endpoint(self.0, false).map_err(config_error)?;
+        forward(&endpoint, "/healthz", out)
+    }
+
+    /// Sends a sample event to one of the relay's destinations.
+    pub fn test_destination(self, name: &str, out: &mut dyn Write) -> Result<(), CommandError> {
+        let loaded = config::relay::load(self.0, false).map_err(config_error)?;
+        let destinations = loaded.settings.destinations.iter();
+        let destinations = destinations.map(|(name, to)| (name.as_str(), &to.call));
+        send_sample(find(destinations, name)?, None, out)
+    }
+}
+
+async fn check_backends(relay: &Relay, live: bool) -> Vec<Problem> {
+    let mut problems = Vec::new();
+    if let Err(failure) = relay.outbox.check().await {
+        problems.push(Problem::error(
+            KeyPath::new(&["outbox", "database"]),
+            failure.to_string(),
+        ));
+    }
+    for (name, destination) in &relay.destinations {
+        let key_path = KeyPath::new(&["destinations", name]);
+        problems.extend(Box::pin(check_destination(&destination.call, &key_path, None)).await);
+        if live && let Some(probes) = destination.call.probe().await {
+            problems.extend(probes.problems(&key_path));
+        }
+    }
+    problems
+}
+
+/// Runs until the first stop signal, then drains in-flight work. A second signal returns immediately.
+fn run_until_signal(
+    runtime: Runtime,
+    stop: &CancellationToken,
+    running: impl Future<Output = Result<(), StartError>>,
+) -> Result<(), CommandError> {
+    let result = runtime.block_on(async {
+        let mut signals = StopSignals::new().map_err(command_failure)?;
+        let second_signal = async {
+            signals.next().await;
+            tracing::info!(target: log_target::WORKER, "stopping: finishing or releasing in-flight events");
+            stop.cancel();
+            signals.next().await;
+        };
+        tokio::select! {
+            result = running => result.map_err(command_failure),
+            () = second_signal => Err(command_failure("stopped by a second signal: in-flight events will be redelivered")),
+        }
+    });
+    // A pending DNS lookup must not delay the exit.
+    runtime.shutdown_timeout(Duration::from_secs(1));
+    result.inspect(|()| tracing::info!(target: log_target::WORKER, "stopped"))
+}
