@@ -87,6 +87,7 @@ class Delivery:
     event: Event
     worker: str
     idempotency_key: str
+    was_spilled: bool
 
 
 class Application(ThreadingHTTPServer):
@@ -123,7 +124,9 @@ class DeliveryHandler(BaseHTTPRequestHandler):
             self.close_connection = True
             return
         push = json.loads(body)
-        delivery = Delivery(Event(push["repository"]["id"], push["number"]), self.path[1:], self.headers["Idempotency-Key"])
+        was_spilled = "spilled" in self.headers.get("ce-hookgateflags", "").split(",")
+        event = Event(push["repository"]["id"], push["number"])
+        delivery = Delivery(event, self.path[1:], self.headers["Idempotency-Key"], was_spilled)
         if self.server.accepts(delivery):
             self.server.deliveries.append(delivery)
             self.send_response(204)

@@ -191,7 +191,7 @@ class Installation:
         require(not self.rejections, "\n".join(self.rejections))
 
     @contextmanager
-    def load(self) -> Iterator[None]:
+    def load(self, may_spill: bool = False) -> Iterator[None]:
         """Sends events until the block ends, and then verifies their deliveries."""
         before = dict(self.sent)
         stopped = threading.Event()
@@ -206,9 +206,9 @@ class Installation:
         for provider in providers:
             provider.join()
         require(not self.rejections, "\n".join(self.rejections))
-        self.verify({Event(key, number + 1) for key in KEYS for number in range(before[key], self.sent[key])})
+        self.verify({Event(key, number + 1) for key in KEYS for number in range(before[key], self.sent[key])}, may_spill)
 
-    def verify(self, events: set[Event]) -> None:
+    def verify(self, events: set[Event], may_spill: bool) -> None:
         report(f"all {len(events)} webhooks got 2xx at the first attempt")
         application = self.fleet.application
         self.fleet.wait_until("every event was delivered", lambda: events <= set(application.events()))
@@ -218,7 +218,9 @@ class Installation:
             # Each tenant's destination has the tenant's name as its path, which the application records as `worker`.
             receivers = {delivery.worker for delivery in of_key}
             require(receivers == {tenant}, f"the events of key {key} went to {receivers} instead of {tenant}")
-            order = [number for number, _ in groupby(delivery.event.number for delivery in of_key)]
+            # A key's events alternate between the gateways, and one that reaches another gateway may overtake a spilled one.
+            ordered = [delivery for delivery in of_key if not (may_spill and delivery.was_spilled)]
+            order = [number for number, _ in groupby(delivery.event.number for delivery in ordered)]
             require(order == sorted(set(order)), f"the events of key {key} arrived in the order {order}")
         counts = Counter(KEYS[event.repository][1] for event in events)
         by_tenant = ", ".join(f"{tenant} {count}" for tenant, count in sorted(counts.items()))
@@ -327,7 +329,8 @@ def restore_earlier_dump(site: Installation) -> None:
     """Restores the dump that was taken before the upgrade."""
     first = site.machines[0]
     first.api("PUT", "tenants/later", {})
-    with site.load():
+    # The shared source spills its events until the restored store is migrated.
+    with site.load(may_spill=True):
         for machine in site.machines:
             site.restart(machine, HOOKGATE, "--role", "gateway")
         site.follow_runbook(RESTORE_CONTROL_STORE)
