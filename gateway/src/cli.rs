@@ -9,6 +9,7 @@ mod audit;
 mod backup;
 mod check;
 mod claims;
+mod command_error;
 mod control_store;
 mod cursor;
 mod dev;
@@ -20,11 +21,15 @@ mod init;
 mod json_lines;
 mod json_report;
 mod listen;
+mod operator;
 mod output;
 mod overview;
+mod payload;
+mod plan;
 pub mod plugin;
 mod providers;
 mod queue;
+mod ready;
 mod record;
 mod recovery;
 #[cfg(test)]
@@ -58,6 +63,8 @@ use output::IgnoreBrokenPipe;
 pub const EXIT_OK: u8 = 0;
 /// Exit code for a failure. The reason is printed to standard error.
 pub const EXIT_FAILED: u8 = 1;
+/// Exit code for a command that is to be repeated later (`EX_TEMPFAIL` in sysexits.h).
+const EXIT_TRY_AGAIN: u8 = 75;
 /// Exit code for a configuration error (`EX_CONFIG` in sysexits.h).
 pub const EXIT_CONFIG: u8 = 78;
 

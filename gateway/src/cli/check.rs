@@ -4,9 +4,9 @@ use std::io::Write;
 
 use hookgate_config_file::Role;
 use hookgate_service::CheckScope;
-use hookgate_worker::hosted::commands::RelayConfig;
 
 use super::{ConfigFile, EXIT_CONFIG, EXIT_OK};
+use crate::cli::worker::relay_config::RelayConfig;
 
 /// The arguments of `check`.
 #[derive(Debug, clap::Args)]

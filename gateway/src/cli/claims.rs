@@ -204,7 +204,7 @@ fn execute(
     };
     let code = report_each(events, &keys, (options.json, should_forget), find, out, err);
     if !forgotten.is_empty() {
-        let who = hookgate_worker::hosted::commands::operator(None);
+        let who = crate::cli::operator::operator(None);
         let records = forgotten
             .iter()
             .map(|(key, object)| hookgate_api::CommandRecord {

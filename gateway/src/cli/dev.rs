@@ -14,10 +14,10 @@ use hookgate_parking::any::ParkingSettings;
 use hookgate_parking::dynamodb::TableSettings;
 use hookgate_payloads::PayloadLocation;
 use hookgate_service::backends::{AnyQueue, AnyStore, Backends};
-use hookgate_worker::hosted::commands::MigrateOptions;
 
 use super::admin_client::{AdminClientError, exit_code, runtime};
 use super::{ConfigFile, help, json_report};
+use crate::cli::worker::migrate::MigrateOptions;
 
 const TIMEOUT: Duration = Duration::from_secs(5);
 

@@ -9,13 +9,13 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use hookgate_listeners::client::{self, ClientError};
-use hookgate_worker::hosted::commands::RelayConfig;
 use http::StatusCode;
 use serde_json::Value;
 use tokio::time::timeout;
 
 use super::admin_client::{AdminAddress, AdminClient, AdminClientError, exit_code, runtime};
-use super::{EXIT_FAILED, worker};
+use super::{EXIT_FAILED, command_error, worker};
+use crate::cli::worker::relay_config::RelayConfig;
 
 /// Timeout for the gateway's response. It is shorter than the default timeout of health checks (5 s in ECS).
 const TIMEOUT: Duration = Duration::from_secs(3);
@@ -64,7 +64,7 @@ pub(super) fn run(command: &HealthCommand, out: &mut dyn Write, err: &mut dyn Wr
         } else {
             relay.check_liveness(out)
         };
-        return worker::exit_code(result, err).min(EXIT_FAILED);
+        return command_error::exit_code(result, err).min(EXIT_FAILED);
     }
     let result = if command.live {
         check_liveness(&command.admin, out)

@@ -3,9 +3,8 @@
 use std::io::Write;
 use std::path::PathBuf;
 
-use hookgate_worker::hosted::commands::RelayConfig;
-
-use super::worker::exit_code;
+use super::command_error::exit_code;
+use crate::cli::worker::relay_config::RelayConfig;
 
 /// The arguments of `relay`.
 #[derive(Debug, clap::Args)]

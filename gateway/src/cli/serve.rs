@@ -4,9 +4,9 @@ use std::io::Write;
 
 use hookgate_config_file::Role;
 use hookgate_service::{Service, ServiceError};
-use hookgate_worker::hosted::commands::announce_ready;
 
 use super::{ConfigFile, EXIT_CONFIG, EXIT_FAILED, EXIT_OK};
+use crate::cli::ready::announce_ready;
 
 /// The arguments of `serve`.
 #[derive(Debug, clap::Args)]

@@ -1,22 +1,28 @@
 //! `hookgate parked`, `hookgate destinations` and `hookgate migrate`.
 
+mod admin_listener;
+mod destinations;
 mod locator;
+pub(super) mod migrate;
+mod parked;
+pub(super) mod relay_config;
 mod remote_parking;
+mod test_destination;
 
 use std::io::Write;
 
 use clap::{Args, Subcommand};
 use hookgate_api::CommandRecord;
-use hookgate_worker::hosted::commands;
-use hookgate_worker::hosted::commands::{CommandError, RelayConfig};
-use locator::ParkingLocation;
+pub use parked::ParkedCommand;
+use relay_config::RelayConfig;
+use test_destination::test_destination;
+use tokio::runtime::Runtime;
 
 use super::api::objects::{DESTINATIONS, ObjectCommand};
 use super::api::{self, ApiCommand as _, ApiOptions};
-use super::{ConfigFile, EXIT_FAILED, EXIT_OK, admin_client, json_report, status};
-
-/// The subcommands of `parked`.
-pub type ParkedCommand = commands::ParkedCommand<ParkingLocation>;
+use super::command_error::{CommandError, command_failure, exit_code};
+use super::operator::operator;
+use super::{ConfigFile, EXIT_FAILED, admin_client, json_report, status};
 
 /// The subcommands of `destinations`.
 #[derive(Debug, Subcommand)]
@@ -68,7 +74,11 @@ pub struct MigrateCommand {
     #[command(flatten)]
     file: ConfigFile,
     #[command(flatten)]
-    options: commands::MigrateOptions,
+    options: migrate::MigrateOptions,
+}
+
+fn runtime() -> Result<Runtime, CommandError> {
+    Runtime::new().map_err(command_failure)
 }
 
 /// Returns the error for `--json` with a report that is only text.
@@ -77,15 +87,6 @@ pub(super) fn no_json() -> CommandError {
         EXIT_FAILED,
         "error: a relay and a Rust `Consumer` report this only as text\nhint: omit `--json`".into(),
     )
-}
-
-/// Prints the error, if any, and returns the exit code.
-pub(super) fn exit_code(result: Result<(), CommandError>, err: &mut dyn Write) -> u8 {
-    let Err((code, message)) = result else {
-        return EXIT_OK;
-    };
-    let _ = writeln!(err, "{}", message.trim_end());
-    code
 }
 
 pub(super) fn run_parked(command: &ParkedCommand, out: &mut dyn Write, err: &mut dyn Write) -> u8 {
@@ -121,12 +122,14 @@ pub(super) fn run_destinations(
                 err,
             );
         }
-        DestinationsCommand::List { file, .. } => return exit_code(commands::list(file, out), err),
+        DestinationsCommand::List { file, .. } => {
+            return exit_code(destinations::list(file, out), err);
+        }
         DestinationsCommand::Object(command) => return (command, DESTINATIONS).run(out, err),
         DestinationsCommand::Statements(NamedDestination { name, file }) => {
             return exit_code(
                 file.plan()
-                    .and_then(|plan| commands::statements(&plan, name, out)),
+                    .and_then(|plan| destinations::statements(&plan, name, out)),
                 err,
             );
         }
@@ -141,14 +144,14 @@ pub(super) fn run_destinations(
             if matches!(command, DestinationsCommand::Test(_)) {
                 return match RelayConfig::find(&file.config) {
                     Some(relay) => relay.test_destination(name, out),
-                    None => commands::test_destination(&file.plan()?, name, out),
+                    None => test_destination(&file.plan()?, name, out),
                 };
             }
             let is_paused = matches!(command, DestinationsCommand::Pause(_));
-            commands::set_paused(file, name, is_paused, out)?;
+            destinations::set_paused(file, name, is_paused, out)?;
             let (tenant, own_name) = name.split_once('/').unzip();
             let record = CommandRecord {
-                who: &commands::operator(None),
+                who: &operator(None),
                 action: if is_paused { "pause" } else { "resume" },
                 tenant,
                 object: &format!("destinations/{}", own_name.unwrap_or(name)),

@@ -40,7 +40,7 @@ use crate::error::StartError;
 
 /// The header that every command request must carry. It prevents cross-site requests, because a browser sends a custom
 /// header only after the server has allowed it in a CORS preflight.
-pub(crate) const COMMAND_HEADER: &str = "hookgate-command";
+pub const COMMAND_HEADER: &str = "hookgate-command";
 
 /// The maximum size of a command's request body, in bytes.
 const MAX_COMMAND_BYTES: usize = 64 << 10;

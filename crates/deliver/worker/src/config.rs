@@ -18,7 +18,7 @@ mod pattern_lint;
 pub(crate) mod preview;
 #[cfg(test)]
 mod reference;
-pub(crate) mod relay;
+pub mod relay;
 mod reshape;
 mod route_change;
 mod routes;

@@ -16,20 +16,21 @@ use hyper::body::Incoming;
 pub use parking::{ParkingHandle, StoredDestination};
 use serde::{Deserialize, Serialize};
 
-pub use crate::admin::AdminEndpoint;
 use crate::admin::AdminRoutes;
+pub use crate::admin::{AdminEndpoint, COMMAND_HEADER};
 pub use crate::assembly::DEFAULT_PARKING_DIRECTORY;
 pub use crate::assembly::instance::WorkerInstance;
 pub use crate::assembly::plan::{RemoteQueues, WorkerPlan};
 pub use crate::config::coverage::RoutedSource;
-pub use crate::config::database::NamedDatabase;
+pub use crate::config::database::{NamedDatabase, parse_url_flag};
 pub use crate::config::file::{ApiUse, ParsedSections};
 pub use crate::config::history::check_history;
 pub use crate::config::sections::WorkerSections;
 pub use crate::config::tenant::{KeptParts, TenantPlan};
+pub use crate::credentials::mask_credentials;
+pub use crate::error::StartError;
 pub use crate::local_stores::LocalStores;
 pub use crate::permissions::check_privileges;
-pub use crate::sample::{SampleFailure, SampleResult};
 pub use crate::store_directories::StoreDirectories;
 
 /// The tables of the worker's sections.
@@ -44,23 +45,6 @@ pub mod preview {
     pub use crate::preview::{
         Audience, DestinationPreview, Preview, Previewer, RequestPreview, RoutePreview,
     };
-}
-
-/// The commands for a worker or a relay.
-pub mod commands {
-    pub use hookgate_backlog::command::filter::parse_time;
-
-    pub use crate::cli::destinations::{list, set_paused, statements};
-    pub use crate::cli::locator::{RemoteParking, WorkerLocator};
-    pub use crate::cli::migrate::MigrateOptions;
-    pub use crate::cli::parked::credentials::mask as mask_credentials;
-    pub use crate::cli::parked::payload::format_payload;
-    pub use crate::cli::parked::{ParkedCommand, operator, parse_note};
-    pub use crate::cli::plan::{PLAN_CHANGED, PlanArgs, plan_id};
-    pub use crate::cli::relay::RelayConfig;
-    pub use crate::cli::test_destination::test_destination;
-    pub use crate::cli::{CommandError, announce_ready};
-    pub use crate::config::MigrationTargets;
 }
 
 /// A summary of a running worker.

@@ -39,20 +39,21 @@ const LEASE_SLACK: Duration = Duration::from_secs(3);
 const RETRY_DELAY: Duration = Duration::from_secs(5);
 
 /// The settings and state of an outbox relay.
-pub(crate) struct Relay {
-    pub outbox: Outbox,
+pub struct Relay {
+    pub(crate) outbox: Outbox,
     /// The delay before polling again when there are no rows to send.
-    pub poll: Duration,
-    pub backoff: Backoff,
-    pub admin: SocketAddr,
-    pub access: AdminAccess,
-    pub token_directories: TokenDirectories,
+    pub(crate) poll: Duration,
+    pub(crate) backoff: Backoff,
+    pub(crate) admin: SocketAddr,
+    pub(crate) access: AdminAccess,
+    pub(crate) token_directories: TokenDirectories,
+    /// The destinations to which rows are sent.
     pub destinations: Destinations<ConfiguredDestination>,
-    pub lanes: Vec<DestinationLimits>,
-    pub failing: FailingRows,
-    pub telemetry: Arc<Telemetry>,
+    pub(crate) lanes: Vec<DestinationLimits>,
+    pub(crate) failing: FailingRows,
+    pub(crate) telemetry: Arc<Telemetry>,
     /// Cancelled at shutdown, or when a reload replaces this relay. It interrupts waiting, but not attempts in progress.
-    pub stop: CancellationToken,
+    pub(crate) stop: CancellationToken,
 }
 
 /// The concurrency limit and timeout for sending rows to one destination.

@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use hookgate_config::problem::Problems;
+use hookgate_config::problem::{KeyPath, Problem, Problems};
 use hookgate_config::watch::WatchedFiles;
 use hookgate_engine::pending_reload::PendingReload;
 use hookgate_parking::any::AnyParking;
@@ -15,6 +15,7 @@ use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
 use crate::admin::{self, AdminRoutes};
+use crate::check::check_destination;
 use crate::config::relay::reloadable::ReloadableFile;
 use crate::error::StartError;
 use crate::relay::Relay;
@@ -36,7 +37,8 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-pub(crate) fn log_problems(problems: &Problems) {
+/// Logs each problem as a warning.
+pub fn log_problems(problems: &Problems) {
     for problem in problems.iter() {
         tracing::warn!(target: log_target::WORKER, %problem, hint = problem.hint, "the configuration has a problem");
     }
@@ -128,7 +130,7 @@ impl Reload for RelayProcess {
 }
 
 /// Publishes rows until `stop` is cancelled, then drains. Calls `on_listening` with the admin listener's address.
-pub(crate) async fn run(
+pub async fn run(
     mut relay: Relay,
     file: ReloadableFile,
     hangup: Signal,
@@ -173,4 +175,23 @@ pub(crate) async fn run(
         process.relay().run().await;
     }
     Ok(())
+}
+
+/// Returns the problems of the outbox and the destinations. With `live`, it also tries their permissions.
+pub async fn check(relay: &Relay, live: bool) -> Vec<Problem> {
+    let mut problems = Vec::new();
+    if let Err(failure) = relay.outbox.check().await {
+        problems.push(Problem::error(
+            KeyPath::new(&["outbox", "database"]),
+            failure.to_string(),
+        ));
+    }
+    for (name, destination) in &relay.destinations {
+        let key_path = KeyPath::new(&["destinations", name]);
+        problems.extend(Box::pin(check_destination(&destination.call, &key_path, None)).await);
+        if live && let Some(probes) = destination.call.probe().await {
+            problems.extend(probes.problems(&key_path));
+        }
+    }
+    problems
 }

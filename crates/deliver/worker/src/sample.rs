@@ -38,7 +38,8 @@ pub struct SampleFailure {
     pub consequence: &'static str,
 }
 
-pub(crate) fn new_id() -> String {
+/// Returns a random id for a sample event.
+pub fn new_id() -> String {
     format!("test-{:016x}", fastrand::u64(..))
 }
 
@@ -63,7 +64,8 @@ pub(crate) async fn send_sample(
     }
 }
 
-pub(crate) async fn send(http: &Http, reshaper: Option<&Reshaper>, id: &str) -> SampleResult {
+/// Sends the sample event with this id.
+pub async fn send(http: &Http, reshaper: Option<&Reshaper>, id: &str) -> SampleResult {
     let now = wall_ms();
     let time =
         humantime::format_rfc3339_millis(UNIX_EPOCH + Duration::from_millis(now)).to_string();

@@ -14,7 +14,6 @@ use hookgate_message::escape;
 use hookgate_net::address::connectable;
 use hookgate_net::client::endpoint::Endpoint;
 use hookgate_process::admin::AdminToken;
-use hookgate_worker::hosted::commands::{PLAN_CHANGED, PlanArgs};
 use http::{HeaderName, HeaderValue, Method, Request, header};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::de::DeserializeOwned;
@@ -22,6 +21,7 @@ use serde_json::{Value, json};
 
 use crate::cli::admin_client::{AdminClientError, Result, load_running_config, runtime};
 use crate::cli::is_consumer;
+use crate::cli::plan::{PLAN_CHANGED, PlanArgs};
 
 const URL_VARIABLE: &str = "HOOKGATE_API_URL";
 const TOKEN_VARIABLE: &str = "HOOKGATE_API_TOKEN";

@@ -3,7 +3,6 @@
 use std::io::Write;
 
 use clap::Subcommand;
-use hookgate_worker::hosted::commands::PlanArgs;
 use http::{HeaderValue, Method, header};
 use serde_json::{Value, json};
 
@@ -12,6 +11,7 @@ use super::recover::RecoverArgs;
 use super::settings::{SettingsArgs, read_secret};
 use super::{ApiArgs, ApiCommand, ObjectName, parse_name, print};
 use crate::cli::admin_client::AdminClientError;
+use crate::cli::plan::PlanArgs;
 
 /// A kind of object that tenants have.
 #[derive(Clone, Copy)]

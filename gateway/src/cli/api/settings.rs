@@ -8,10 +8,10 @@ use hookgate_config::problem::{io_reason, nearest_name_hint};
 use hookgate_config_file::secret::{ProcessEnvironment, SecretRef};
 use hookgate_message::escape;
 use hookgate_plugin_host::file::json_text;
-use hookgate_worker::hosted::commands::PlanArgs;
 use serde_json::{Map, Value};
 
 use crate::cli::admin_client::AdminClientError;
+use crate::cli::plan::PlanArgs;
 
 /// The API's limit for a body.
 const MAX_FILE_BYTES: u64 = 64 << 10;

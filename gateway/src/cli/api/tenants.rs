@@ -11,7 +11,6 @@ mod secrets;
 use std::io::Write;
 
 use clap::Subcommand;
-use hookgate_worker::hosted::commands::PlanArgs;
 use http::{HeaderValue, Method, header};
 use serde_json::{Value, json};
 
@@ -20,6 +19,7 @@ use super::settings::SettingsArgs;
 use super::tenant_queue::QueueArgs;
 use super::{ApiArgs, ApiCommand, print, with_plan};
 use crate::cli::admin_client::AdminClientError;
+use crate::cli::plan::PlanArgs;
 
 /// The subcommands of `tenants`.
 #[derive(Debug, Subcommand)]

@@ -8,13 +8,13 @@ use hookgate_history::{
     ReplayFailure, ReplayRequest, Timeline,
 };
 use hookgate_process::clock::{Clock as _, SystemClock};
-use hookgate_worker::hosted::commands::operator;
 use uuid::Uuid;
 
 use super::remote::RemoteHistory;
 use crate::cli::ConfigFile;
 use crate::cli::admin_client::{AdminClientError, Result};
 use crate::cli::api::WHO_NOT_SUPPORTED;
+use crate::cli::operator::operator;
 
 /// The methods are those of [`HistoryStore`].
 pub(super) enum History {

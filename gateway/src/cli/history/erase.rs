@@ -5,13 +5,13 @@ use std::io::Write;
 use hookgate_api::CommandRecord;
 use hookgate_history::Filter;
 use hookgate_message::escape;
-use hookgate_worker::hosted::commands::{PlanArgs, plan_id};
 
 use super::access::History;
 use super::progress::Progress;
 use super::{SourceFilter, count_with_noun, find, parse_non_empty, write_json};
 use crate::cli::admin_client::AdminClientError;
 use crate::cli::api::OptionalApi;
+use crate::cli::plan::{PlanArgs, plan_id};
 
 /// The arguments of `history erase`.
 #[derive(Debug, clap::Args)]

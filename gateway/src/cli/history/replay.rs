@@ -7,7 +7,6 @@ use hookgate_history::{
     Filter, Gap, HistoryStore, MAX_PAGE, Order, RemovedPeriod, ReplayRequest, State,
 };
 use hookgate_message::escape;
-use hookgate_worker::hosted::commands::parse_note;
 use serde::Serialize;
 
 use super::access::History;
@@ -16,6 +15,7 @@ use super::progress::Progress;
 use super::{count_with_noun, only_tenant, parse_non_empty, replays, warn_of_gaps, write_json};
 use crate::cli::admin_client::{AdminClientError, load_running_config};
 use crate::cli::api::print_warnings;
+use crate::cli::operator::parse_note;
 
 /// The arguments of `history replay`.
 #[derive(Debug, clap::Args)]

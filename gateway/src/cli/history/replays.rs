@@ -8,7 +8,6 @@ use std::time::{Duration, Instant};
 use clap::{Args, Subcommand};
 use hookgate_history::{Replay, ReplayOutcome, ReplayState};
 use hookgate_process::clock::{Clock as _, SystemClock};
-use hookgate_worker::hosted::commands::parse_note;
 use serde_json::json;
 
 use super::access::History;
@@ -16,6 +15,7 @@ use super::progress::{Progress, progress_bar};
 use super::{count_with_noun, filter, open, parse_name, warn_of_gaps, write_json};
 use crate::cli::admin_client::{AdminClientError, exit_code, runtime};
 use crate::cli::api::OptionalApi;
+use crate::cli::operator::parse_note;
 use crate::cli::{ConfigFile, help};
 
 /// The interval at which a job is read while it is followed.

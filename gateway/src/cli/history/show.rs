@@ -4,9 +4,9 @@ use std::io::{self, Write};
 
 use hookgate_history::{Payload, Timeline, TimelineEntry};
 use hookgate_message::escape;
-use hookgate_worker::hosted::commands::format_payload;
 
 use super::{count_with_noun, format_time};
+use crate::cli::payload::format_payload;
 use crate::cli::table;
 
 /// The number of characters shown of a response or a reason. `--json` prints all that is stored.

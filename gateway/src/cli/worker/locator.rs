@@ -7,6 +7,9 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::path::Path;
 use std::sync::{Arc, Mutex};
 
+use super::migrate::MigrateOptions;
+use super::relay_config::RelayConfig;
+use crate::cli::command_error::CommandError;
 use clap::Args;
 use hookgate_api::CommandRecord;
 use hookgate_backlog::command::rerouting::TenantRules;
@@ -18,9 +21,6 @@ use hookgate_net::proxy::Proxy;
 use hookgate_parking::any::ParkingSettings;
 use hookgate_process::admin::TokenDirectories;
 use hookgate_service::stores::StorePair;
-use hookgate_worker::hosted::commands::{
-    self, CommandError, RelayConfig, RemoteParking, WorkerLocator,
-};
 use hookgate_worker::hosted::{AdminEndpoint, DEFAULT_PARKING_DIRECTORY, WorkerPlan};
 
 use super::remote_parking::{self, ApiParking};
@@ -36,7 +36,7 @@ const KEYS_PER_RECORD: usize = 100;
 #[derive(Debug, Args)]
 pub struct ParkingLocation {
     #[command(flatten)]
-    file: ConfigFile,
+    pub(super) file: ConfigFile,
     #[command(flatten)]
     api: OptionalApi,
 }
@@ -81,7 +81,7 @@ impl ConfigFile {
     /// Migrates the configured shared stores.
     pub(in crate::cli) fn migrate(
         &self,
-        options: &commands::MigrateOptions,
+        options: &MigrateOptions,
         out: &mut dyn Write,
     ) -> Result<(), CommandError> {
         let load_databases = || {
@@ -110,10 +110,9 @@ impl ConfigFile {
         let (plan, found) = loaded.settings.worker.sections.plan(&aws_environment);
         plan.ok_or_else(|| config_error_with_locations(&loaded, found))
     }
-}
 
-impl WorkerLocator for ConfigFile {
-    fn retry_rules(&self) -> Option<TenantRules> {
+    /// Returns the routes with which the workers would retry events, unless one handler takes all events.
+    pub(super) fn retry_rules(&self) -> Option<TenantRules> {
         let (loaded, _) = self.load_config().ok()?;
         // Without routes, the consumers are the user's own programs.
         if !loaded.settings.worker.sections.delivers() {
@@ -126,7 +125,8 @@ impl WorkerLocator for ConfigFile {
         }))
     }
 
-    fn parking(&self) -> Result<(ParkingSettings, Option<Proxy>), CommandError> {
+    /// Returns the location of the parking store, and `aws.proxy`.
+    pub(super) fn parking(&self) -> Result<(ParkingSettings, Option<Proxy>), CommandError> {
         if is_consumer(&self.config) {
             return Ok((
                 ParkingSettings::File(DEFAULT_PARKING_DIRECTORY.into()),
@@ -169,21 +169,24 @@ impl WorkerLocator for ConfigFile {
         Ok((parking, settings.secrets_at.proxy.clone()))
     }
 
-    fn history(&self) -> Result<Option<HistorySettings>, CommandError> {
+    /// Returns the settings of the history, if there is one.
+    pub(super) fn history(&self) -> Result<Option<HistorySettings>, CommandError> {
         if is_consumer(&self.config) {
             return Ok(None);
         }
         load_history_settings(&self.config).map_err(|problems| config_error(&problems))
     }
 
-    fn destination_names(&self) -> Option<Vec<String>> {
+    /// Returns the names of the configured destinations, or `None` if they cannot be read.
+    pub(super) fn destination_names(&self) -> Option<Vec<String>> {
         let (loaded, _) = self.load_config().ok()?;
         let sections = &loaded.settings.worker.sections;
         // Without routes, the destinations are the handlers of the user's own programs.
         sections.delivers().then(|| sections.destination_names())
     }
 
-    fn endpoint(&self) -> Result<AdminEndpoint, CommandError> {
+    /// Returns how to reach the running worker.
+    pub(super) fn endpoint(&self) -> Result<AdminEndpoint, CommandError> {
         if is_consumer(&self.config) {
             let directories = TokenDirectories {
                 parking: Some(DEFAULT_PARKING_DIRECTORY.into()),
@@ -217,20 +220,18 @@ impl WorkerLocator for ConfigFile {
     }
 }
 
-impl WorkerLocator for ParkingLocation {
-    fn remote_parking(&self) -> Result<Option<Arc<dyn RemoteParking>>, CommandError> {
+impl ParkingLocation {
+    /// Returns the parking store of a remote fleet, if the arguments ask for one.
+    pub(super) fn remote_parking(&self) -> Result<Option<ApiParking>, CommandError> {
         let client = self
             .api
             .connect_for_worker(&self.file.config)
             .map_err(remote_parking::command_error)?;
-        Ok(client.map(|client| Arc::new(ApiParking(client)) as _))
+        Ok(client.map(ApiParking))
     }
 
-    fn retry_rules(&self) -> Option<TenantRules> {
-        self.file.retry_rules()
-    }
-
-    fn record(&self, command: &Command, keys: &[Row], err: &mut dyn Write) {
+    /// Adds a change of these parked keys to the audit log of the management API.
+    pub(super) fn record(&self, command: &Command, keys: &[Row], err: &mut dyn Write) {
         // The API has recorded its own changes.
         if !matches!(self.remote_parking(), Ok(None)) {
             return;
@@ -266,21 +267,5 @@ impl WorkerLocator for ParkingLocation {
             detail,
         });
         self.file.audit(&records.collect::<Vec<_>>(), err);
-    }
-
-    fn parking(&self) -> Result<(ParkingSettings, Option<Proxy>), CommandError> {
-        self.file.parking()
-    }
-
-    fn history(&self) -> Result<Option<HistorySettings>, CommandError> {
-        self.file.history()
-    }
-
-    fn destination_names(&self) -> Option<Vec<String>> {
-        self.file.destination_names()
-    }
-
-    fn endpoint(&self) -> Result<AdminEndpoint, CommandError> {
-        self.file.endpoint()
     }
 }

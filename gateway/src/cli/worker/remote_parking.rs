@@ -6,12 +6,14 @@ use hookgate_backlog::command::{
 };
 use hookgate_backlog::{KeyState, ParkedEvent};
 use hookgate_policy::item::ItemPosition;
-use hookgate_worker::hosted::commands::{CommandError, PlanArgs, RemoteParking, operator};
 use http::Method;
 use serde_json::{Value, json};
 
 use crate::cli::admin_client::{AdminClientError, Result};
 use crate::cli::api::{ApiClient, WHO_NOT_SUPPORTED, parse, with_plan, with_query};
+use crate::cli::command_error::CommandError;
+use crate::cli::operator::operator;
+use crate::cli::plan::PlanArgs;
 use crate::cli::times::format_time;
 use crate::cli::{EXIT_CONFIG, EXIT_FAILED};
 
@@ -218,8 +220,9 @@ impl ApiParking {
     }
 }
 
-impl RemoteParking for ApiParking {
-    fn page(
+impl ApiParking {
+    /// Runs a command on one page of keys, and blocks. The report's `next` need not be a key. `plan` is that of the page's dry run.
+    pub(super) fn page(
         &self,
         command: &Command,
         destination: Option<&str>,
@@ -230,7 +233,8 @@ impl RemoteParking for ApiParking {
             .map_err(command_error)
     }
 
-    fn audit(&self, limit: usize) -> Result<Vec<Audit>, CommandError> {
+    /// Returns the newest audit records, and blocks.
+    pub(super) fn audit(&self, limit: usize) -> Result<Vec<Audit>, CommandError> {
         let list = self.0.get(&format!("parked/audit?limit={limit}"));
         list.and_then(|mut list| parse(list["items"].take()))
             .map_err(command_error)

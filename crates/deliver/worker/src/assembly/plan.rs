@@ -17,7 +17,8 @@ use hookgate_policy::destination::Deliver;
 
 /// A worker's destinations, routes, limits and parking store. Creating a plan opens no file and no connection.
 pub struct WorkerPlan<D = ConfiguredDestination> {
-    pub(crate) routing: Routing<D>,
+    /// The routes and destinations.
+    pub routing: Routing<D>,
     pub(crate) limits: Limits,
     pub(crate) limit_scope: LimitScope,
     pub(crate) parking: ParkingSettings,

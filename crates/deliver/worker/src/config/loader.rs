@@ -16,7 +16,7 @@ use hookgate_net::proxy::Proxy;
 use ring::digest::{Context, SHA256};
 
 /// A configuration that was loaded without errors.
-pub(crate) struct Loaded<T> {
+pub struct Loaded<T> {
     /// The validated settings.
     pub settings: T,
     /// The warnings found while loading.

@@ -1,7 +1,7 @@
 //! Reads `relay.toml`, and builds a relay from it.
 
 pub(super) mod file;
-pub(crate) mod reloadable;
+pub mod reloadable;
 
 use std::mem::take;
 use std::path::Path;
@@ -45,7 +45,7 @@ impl Shape for OutboxSection {
 }
 
 /// Returns whether the configuration has `[outbox]`. A pipe is not inspected, because it can be read only once.
-pub(crate) fn is_relay(path: &Path) -> bool {
+pub fn is_relay(path: &Path) -> bool {
     config_path(path).is_none_or(|file| file.is_file())
         && Document::read::<OutboxSection>(path, &ProcessEnvironment, &mut Problems::of(path))
             .is_some_and(|(_, file)| file.outbox.is_some())
@@ -71,7 +71,7 @@ fn load_file<T>(
 }
 
 /// Reads a relay for a command that does not run it. With `offline`, secrets in AWS are skipped.
-pub(crate) fn load(path: &Path, offline: bool) -> Result<Loaded<Relay>, Problems> {
+pub fn load(path: &Path, offline: bool) -> Result<Loaded<Relay>, Problems> {
     load_file(path, |relay, file, loader| {
         if offline {
             loader.secrets = SecretSource::Offline;
@@ -91,7 +91,7 @@ pub(crate) fn load(path: &Path, offline: bool) -> Result<Loaded<Relay>, Problems
 }
 
 /// Reads only `[databases]`.
-pub(crate) fn load_migration_targets(path: &Path) -> Result<MigrationTargets, Problems> {
+pub fn load_migration_targets(path: &Path) -> Result<MigrationTargets, Problems> {
     let loaded = load_file(path, |_, file, loader| {
         loader.reject(
             KeyPath::new(&["databases"]),
@@ -106,7 +106,7 @@ pub(crate) fn load_migration_targets(path: &Path) -> Result<MigrationTargets, Pr
 }
 
 /// Reads how to reach the running relay. The only secret that is read is the token, and only if `with_token` is set.
-pub(crate) fn load_endpoint(path: &Path, with_token: bool) -> Result<AdminEndpoint, Problems> {
+pub fn load_endpoint(path: &Path, with_token: bool) -> Result<AdminEndpoint, Problems> {
     let loaded = Loader::load(path, |relay: RelayFile, loader| {
         let token = with_token.then(|| {
             loader.read_aws_proxy(relay.aws.proxy.as_deref());

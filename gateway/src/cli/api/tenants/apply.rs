@@ -9,7 +9,6 @@ use hookgate_api::{EMPTY_PLAN, MAX_VALIDATED_CHANGES};
 use hookgate_config::problem::io_reason;
 use hookgate_message::escape;
 use hookgate_repair::restore::count_with_noun;
-use hookgate_worker::hosted::commands::{PlanArgs, plan_id};
 use http::{HeaderValue, Method, StatusCode, header};
 use percent_encoding::percent_decode_str;
 use serde_json::{Value, json};
@@ -21,6 +20,7 @@ use super::progress::StepCounter;
 use crate::cli::admin_client::AdminClientError;
 use crate::cli::api::client::describe_problem;
 use crate::cli::api::{ApiArgs, ApiClient, ApiCommand, print};
+use crate::cli::plan::{PlanArgs, plan_id};
 
 const MAX_FILE_BYTES: u64 = 256 << 20;
 

@@ -10,8 +10,7 @@ use hookgate_backlog::command::{Command, CommandKind, KeyFilter, Row, SkipUnit, 
 use hookgate_backlog::{KeyState, ParkingError};
 use hookgate_history::Recorder;
 use hookgate_policy::event::Event;
-use hookgate_worker::hosted::ParkingHandle;
-use hookgate_worker::hosted::commands::mask_credentials;
+use hookgate_worker::hosted::{ParkingHandle, mask_credentials};
 
 fn parked_event(mut parked: hookgate_backlog::ParkedEvent, has_record: bool) -> ParkedEvent {
     let message = parked.event.whole();

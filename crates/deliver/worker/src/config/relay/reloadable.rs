@@ -20,10 +20,10 @@ use crate::watcher::ReloadIntervals;
 const DEFAULT_SECRET_REFRESH: Duration = Duration::from_mins(1);
 
 /// A configuration file, and the state of its last load.
-pub(crate) struct ReloadableFile {
-    pub path: PathBuf,
+pub struct ReloadableFile {
+    pub(crate) path: PathBuf,
     /// The files as they were just before the last load, whether it succeeded or not.
-    pub files: WatchedFiles,
+    pub(crate) files: WatchedFiles,
     secrets: SecretCache,
     active: Option<ActiveFile>,
 }
@@ -37,6 +37,7 @@ struct ActiveFile {
 }
 
 impl ReloadableFile {
+    /// Does not read the file yet.
     pub fn new(path: &Path) -> Self {
         Self {
             path: path.to_owned(),

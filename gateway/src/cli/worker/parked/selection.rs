@@ -11,7 +11,7 @@ use hookgate_policy::clock::wall_ms;
 
 use super::pages::Pages;
 use super::store::ParkingAccess;
-use crate::cli::{CommandError, command_failure};
+use crate::cli::command_error::{CommandError, command_failure};
 
 /// The maximum number of keys that an error lists.
 const MAX_LISTED_KEYS: usize = 10;

@@ -6,7 +6,7 @@ use percent_encoding::percent_decode_str;
 use serde_json::Value;
 
 /// Masks the query and the headers of a message's request. A message without credentials stays exactly as it is.
-pub fn mask(message: &mut Message) {
+pub fn mask_credentials(message: &mut Message) {
     let kept_names = KeptNames::of(message);
     let is_hidden = |name: &str| is_credential_name(name) || kept_names.is_signature(name);
     let mut attributes = message.attributes.iter_mut();
@@ -52,7 +52,7 @@ mod tests {
         let request = r#""query":"page=2&t%6Fken=hush","kept":["x-proof"],
             "headers":[["x-shop","north"],["x-proof","hush"]],"generation""#;
         let mut message = sample("a", "e1", 1).with("\"generation\"", request).whole();
-        mask(&mut message);
+        mask_credentials(&mut message);
         let context = Received::read(&message).unwrap().context;
         assert_eq!(context.query.as_deref(), Some("page=2&t%6Fken=***"));
         assert_eq!(context.header("x-shop"), Some("north"));
@@ -60,7 +60,7 @@ mod tests {
 
         let original = sample("a", "e2", 2).whole();
         let mut masked_message = original.clone();
-        mask(&mut masked_message);
+        mask_credentials(&mut masked_message);
         assert_eq!(masked_message, original);
     }
 }

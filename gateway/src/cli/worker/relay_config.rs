@@ -7,27 +7,27 @@ use std::time::Duration;
 use hookgate_config::problem::{KeyPath, Problem, Problems};
 use hookgate_policy::log_target;
 use hookgate_process::signals::StopSignals;
+use hookgate_worker::config::relay::reloadable::ReloadableFile;
+use hookgate_worker::config::{self, MigrationTargets};
+use hookgate_worker::hosted::{AdminEndpoint, StartError};
+use hookgate_worker::relay_process;
 use tokio::runtime::Runtime;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio_util::sync::CancellationToken;
 
-use super::admin_client::forward;
+use super::admin_listener::forward;
+use super::runtime;
 use super::test_destination::{find, send_sample};
-use super::{CONFIG, CommandError, announce_ready, command_failure, runtime};
-use crate::admin::AdminEndpoint;
-use crate::check::check_destination;
-use crate::config::relay::reloadable::ReloadableFile;
-use crate::config::{self, MigrationTargets};
-use crate::error::StartError;
-use crate::relay::Relay;
-use crate::relay_process;
+use crate::cli::EXIT_CONFIG;
+use crate::cli::command_error::{CommandError, command_failure};
+use crate::cli::ready::announce_ready;
 
 /// The location of a relay's configuration: a file, or `env:NAME`.
 #[derive(Debug, Clone, Copy)]
 pub struct RelayConfig<'a>(pub &'a Path);
 
 fn config_error(problems: impl std::fmt::Display) -> CommandError {
-    (CONFIG, problems.to_string())
+    (EXIT_CONFIG, problems.to_string())
 }
 
 impl<'a> RelayConfig<'a> {
@@ -61,7 +61,7 @@ impl<'a> RelayConfig<'a> {
         };
         if !offline {
             loaded.problems.add_all(match runtime() {
-                Ok(runtime) => runtime.block_on(check_backends(&loaded.settings, live)),
+                Ok(runtime) => runtime.block_on(relay_process::check(&loaded.settings, live)),
                 Err((_, message)) => vec![Problem::error(KeyPath::default(), message)],
             });
             loaded.document.locate(&mut loaded.problems);
@@ -93,24 +93,6 @@ impl<'a> RelayConfig<'a> {
         let destinations = destinations.map(|(name, to)| (name.as_str(), &to.call));
         send_sample(find(destinations, name)?, None, out)
     }
-}
-
-async fn check_backends(relay: &Relay, live: bool) -> Vec<Problem> {
-    let mut problems = Vec::new();
-    if let Err(failure) = relay.outbox.check().await {
-        problems.push(Problem::error(
-            KeyPath::new(&["outbox", "database"]),
-            failure.to_string(),
-        ));
-    }
-    for (name, destination) in &relay.destinations {
-        let key_path = KeyPath::new(&["destinations", name]);
-        problems.extend(Box::pin(check_destination(&destination.call, &key_path, None)).await);
-        if live && let Some(probes) = destination.call.probe().await {
-            problems.extend(probes.problems(&key_path));
-        }
-    }
-    problems
 }
 
 /// Runs until the first stop signal, then drains in-flight work. A second signal returns immediately.

@@ -1,8 +1,6 @@
 //! The `parked` commands: parses the arguments and runs the resulting command on the parking store.
 
-pub(crate) mod credentials;
 mod pages;
-pub(crate) mod payload;
 mod print;
 mod selection;
 pub(super) mod store;
@@ -18,13 +16,16 @@ use hookgate_config::units::flag;
 use hookgate_history::Recorder;
 use hookgate_message::escape;
 use hookgate_policy::history::WorkerHistory;
+use hookgate_worker::hosted::mask_credentials;
 use pages::Pages;
 use selection::Selection;
 use store::ParkingAccess;
 
-use super::locator::WorkerLocator;
-use super::plan::PlanArgs;
-use super::{CommandError, command_failure, runtime};
+use super::locator::ParkingLocation;
+use super::runtime;
+use crate::cli::command_error::{CommandError, command_failure};
+use crate::cli::operator::{operator, parse_note};
+use crate::cli::plan::PlanArgs;
 
 /// The default number of keys that `list` prints.
 const DEFAULT_LIST_LIMIT: usize = 100;
@@ -32,19 +33,16 @@ const DEFAULT_LIST_LIMIT: usize = 100;
 /// The default number of keys that `show` prints, and of events per key.
 const DEFAULT_SHOW_LIMIT: usize = 10;
 
-/// The maximum length of `--who` and `--reason` in bytes. Both are copied into every audit record.
-const MAX_NOTE_BYTES: usize = 1_000;
-
 /// The subcommands of `parked`.
 #[derive(Debug, Subcommand)]
-pub enum ParkedCommand<L: WorkerLocator> {
+pub enum ParkedCommand {
     /// List the parked keys
-    List(ViewArgs<L>),
+    List(ViewArgs),
     /// Show parked keys and their events, with errors, attempts, headers and payloads
     Show {
         /// The keys to show
         #[command(flatten)]
-        look: ViewArgs<L>,
+        look: ViewArgs,
         /// Show at most this many events of each key [default: 10; with --json 100]
         #[arg(long, value_name = "N")]
         events: Option<NonZeroUsize>,
@@ -53,7 +51,7 @@ pub enum ParkedCommand<L: WorkerLocator> {
     Retry {
         /// The keys to retry
         #[command(flatten)]
-        paced: RetryArgs<L>,
+        paced: RetryArgs,
         /// Like --rate, for all keys together, per worker. --type, --since and --until then match any event of a key, by its
         /// arrival
         #[arg(long, value_name = "RATE", conflicts_with = "rate", value_parser = flag::rate)]
@@ -63,12 +61,12 @@ pub enum ParkedCommand<L: WorkerLocator> {
         wait: bool,
     },
     /// Stop a retry. The remaining events stay parked
-    Stop(ChangeArgs<L>),
+    Stop(ChangeArgs),
     /// Remove the failed event, or the failed item of a split event, from each selected key, and retry the rest
     Skip {
         /// The keys to change
         #[command(flatten)]
-        paced: RetryArgs<L>,
+        paced: RetryArgs,
         /// Skip only the event with this id, even if it has not failed. It must be the first event of its key
         #[arg(long)]
         id: Option<String>,
@@ -77,7 +75,7 @@ pub enum ParkedCommand<L: WorkerLocator> {
         whole_event: bool,
     },
     /// Remove all events of the selected keys without delivering them
-    Drop(RetryArgs<L>),
+    Drop(RetryArgs),
     /// Print the audit log of changes to parked keys, newest first
     Audit {
         /// Print at most this many records
@@ -85,21 +83,21 @@ pub enum ParkedCommand<L: WorkerLocator> {
         limit: NonZeroUsize,
         /// The configuration and the output format
         #[command(flatten)]
-        common: CommonArgs<L>,
+        common: CommonArgs,
     },
 }
 
 #[derive(Debug, Args)]
-pub struct CommonArgs<L: WorkerLocator> {
+pub struct CommonArgs {
     #[command(flatten)]
-    config: L,
+    config: ParkingLocation,
     /// Print JSON
     #[arg(long)]
     json: bool,
 }
 
 #[derive(Debug, Args)]
-pub struct ViewArgs<L: WorkerLocator> {
+pub struct ViewArgs {
     #[command(flatten)]
     which: Selection,
     /// Select only the event with this id, at any position in its key
@@ -112,11 +110,11 @@ pub struct ViewArgs<L: WorkerLocator> {
     #[arg(long, value_name = "N")]
     limit: Option<NonZeroUsize>,
     #[command(flatten)]
-    common: CommonArgs<L>,
+    common: CommonArgs,
 }
 
 #[derive(Debug, Args)]
-pub struct ChangeArgs<L: WorkerLocator> {
+pub struct ChangeArgs {
     #[command(flatten)]
     which: Selection,
     /// Select all parked keys
@@ -131,36 +129,19 @@ pub struct ChangeArgs<L: WorkerLocator> {
     #[arg(long, value_name = "TEXT", value_parser = parse_note)]
     reason: Option<String>,
     #[command(flatten)]
-    common: CommonArgs<L>,
+    common: CommonArgs,
 }
 
 #[derive(Debug, Args)]
-pub struct RetryArgs<L: WorkerLocator> {
+pub struct RetryArgs {
     #[command(flatten)]
-    change: ChangeArgs<L>,
+    change: ChangeArgs,
     /// The maximum number of events per second for each key, or a rate such as 600/m; 0 for no limit
     #[arg(long, default_value_t = 0, value_parser = flag::rate)]
     rate: u32,
 }
 
-/// Parses the value of `--who` or `--reason`.
-pub fn parse_note(text: &str) -> Result<String, String> {
-    if text.len() <= MAX_NOTE_BYTES {
-        Ok(text.to_owned())
-    } else {
-        Err(format!("the text must not exceed {MAX_NOTE_BYTES} bytes"))
-    }
-}
-
-/// Returns the name for an audit record, given the value of `--who`.
-pub fn operator(name: Option<&str>) -> String {
-    let name = name
-        .map(str::to_owned)
-        .or_else(|| std::env::var("USER").ok());
-    name.unwrap_or_else(|| "unknown".into())
-}
-
-impl<L: WorkerLocator> ViewArgs<L> {
+impl ViewArgs {
     fn command(
         &self,
         kind: CommandKind,
@@ -184,7 +165,7 @@ impl<L: WorkerLocator> ViewArgs<L> {
     }
 }
 
-impl<L: WorkerLocator> ChangeArgs<L> {
+impl ChangeArgs {
     fn command(
         &self,
         kind: CommandKind,
@@ -209,12 +190,12 @@ impl<L: WorkerLocator> ChangeArgs<L> {
     }
 }
 
-impl<L: WorkerLocator> RetryArgs<L> {
+impl RetryArgs {
     fn command(
         &self,
         kind: CommandKind,
         id: Option<String>,
-    ) -> Result<(&CommonArgs<L>, Command), CommandError> {
+    ) -> Result<(&CommonArgs, Command), CommandError> {
         Ok((
             &self.change.common,
             self.change.command(kind, self.rate, id)?,
@@ -222,8 +203,8 @@ impl<L: WorkerLocator> RetryArgs<L> {
     }
 }
 
-impl<L: WorkerLocator> ParkedCommand<L> {
-    fn change(&self) -> Option<&ChangeArgs<L>> {
+impl ParkedCommand {
+    fn change(&self) -> Option<&ChangeArgs> {
         match self {
             Self::Retry { paced, .. } | Self::Skip { paced, .. } | Self::Drop(paced) => {
                 Some(&paced.change)
@@ -285,7 +266,7 @@ impl<L: WorkerLocator> ParkedCommand<L> {
             };
             let history = Recorder::default();
             if command.removes() && matches!(store, ParkingAccess::Store(_)) {
-                match store::outside_runtime(|| common.config.history()) {
+                match store::outside_runtime(|| common.config.file.history()) {
                     Ok(Some(settings)) => history.attach(settings.location),
                     Ok(None) => {}
                     Err((_, error)) => drop(writeln!(
@@ -310,7 +291,7 @@ impl<L: WorkerLocator> ParkedCommand<L> {
             common.config.record(&command, &result.report.keys, err);
         }
         for parked in result.report.keys.iter_mut().flat_map(|row| &mut row.all) {
-            credentials::mask(&mut parked.event.message);
+            mask_credentials(&mut parked.event.message);
         }
         if let Some(selection) = self.selection() {
             selection.warn_of_bound_accounts(command.what, &result.report.keys, err);
@@ -342,7 +323,7 @@ fn check_unchanged_keys(command: &Command, spared: &[Row]) -> Result<(), Command
     }
 }
 
-impl<L: WorkerLocator> CommonArgs<L> {
+impl CommonArgs {
     fn print(
         &self,
         command: &Command,

@@ -10,27 +10,34 @@ use hookgate_backlog::{Parking as _, ParkingError};
 use hookgate_migrate::parking::old_keys;
 use hookgate_parking::any::{AnyParking, ParkingSettings};
 use hookgate_policy::clock::wall_ms;
+use hookgate_worker::hosted::AdminEndpoint;
 use http::{Method, StatusCode};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::task::spawn_blocking;
 
-use crate::admin::AdminEndpoint;
-use crate::cli::admin_client::{COMMAND_TIMEOUT, send_request};
-use crate::cli::locator::{RemoteParking, WorkerLocator};
-use crate::cli::{CommandError, command_failure};
+use crate::cli::ConfigFile;
+use crate::cli::command_error::{CommandError, command_failure};
+use crate::cli::worker::admin_listener::{COMMAND_TIMEOUT, send_request};
+use crate::cli::worker::locator::ParkingLocation;
+use crate::cli::worker::remote_parking::ApiParking;
 
 pub(crate) enum ParkingAccess {
     Store(AnyParking),
     Worker(Box<AdminEndpoint>),
-    Remote(Arc<dyn RemoteParking>),
+    Remote(Arc<ApiParking>),
 }
 
 impl ParkingAccess {
-    pub async fn open(config: &impl WorkerLocator, writes: bool) -> Result<Self, CommandError> {
-        if let Some(remote) = outside_runtime(|| config.remote_parking())? {
-            return Ok(Self::Remote(remote));
+    pub async fn open(location: &ParkingLocation, writes: bool) -> Result<Self, CommandError> {
+        match outside_runtime(|| location.remote_parking())? {
+            Some(remote) => Ok(Self::Remote(remote.into())),
+            None => Self::open_local(&location.file, writes).await,
         }
+    }
+
+    /// Opens the store that a configuration names, without the management API.
+    pub async fn open_local(config: &ConfigFile, writes: bool) -> Result<Self, CommandError> {
         let (settings, proxy) = outside_runtime(|| config.parking())?;
         let open_result = match &settings {
             ParkingSettings::File(directory) => {
@@ -92,7 +99,7 @@ impl ParkingAccess {
     }
 }
 
-/// Runs a call of a [`WorkerLocator`] on another thread. It may block on a runtime of its own to fetch secrets from AWS.
+/// Runs a call that reads the configuration on another thread. It may block on a runtime of its own to fetch secrets from AWS.
 pub(super) fn outside_runtime<T: Send>(call: impl FnOnce() -> T + Send) -> T {
     std::thread::scope(|scope| scope.spawn(call).join())
         .unwrap_or_else(|panic| std::panic::resume_unwind(panic))

@@ -13,9 +13,8 @@ use tokio::time::{Instant, Interval, MissedTickBehavior, interval_at};
 use super::ChangeArgs;
 use super::print::{count, print_rerouted_totals};
 use super::store::{ParkingAccess, outside_runtime};
-use crate::cli::locator::WorkerLocator;
+use crate::cli::command_error::{CommandError, command_failure};
 use crate::cli::plan::{PLAN_CHANGED, plan_id};
-use crate::cli::{CommandError, command_failure};
 
 /// The interval between progress lines.
 pub(super) const PROGRESS_INTERVAL: Duration = Duration::from_secs(2);
@@ -101,7 +100,7 @@ impl<'a> Pages<'a> {
             plan: options,
             common,
             ..
-        }: &ChangeArgs<impl WorkerLocator>,
+        }: &ChangeArgs,
         err: &mut dyn Write,
     ) -> Result<DetailedReport, CommandError> {
         if !options.dry_run && options.plan.is_none() {
@@ -109,7 +108,7 @@ impl<'a> Pages<'a> {
         }
         let dry_run = as_dry_run(command);
         if dry_run.previews_retry() && matches!(self.store, ParkingAccess::Store(_)) {
-            self.related.rules = outside_runtime(|| common.config.retry_rules());
+            self.related.rules = outside_runtime(|| common.config.file.retry_rules());
         }
         let mut found = self.run(&dry_run, None, err).await?;
         let effects = self.effects(command.what, &found);

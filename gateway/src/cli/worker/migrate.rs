@@ -5,10 +5,12 @@ use std::io::Write;
 use clap::Args;
 use hookgate_migrate::{CONTROL, HISTORY, parking};
 use hookgate_parking::any::{AnyParking, ParkingSettings};
+use hookgate_worker::config::MigrationTargets;
+use hookgate_worker::hosted::parse_url_flag;
 
-use super::{CONFIG, CommandError, TRY_AGAIN, command_failure, runtime};
-use crate::config::MigrationTargets;
-use crate::config::database::parse_url_flag;
+use super::runtime;
+use crate::cli::command_error::{CommandError, command_failure};
+use crate::cli::{EXIT_CONFIG, EXIT_TRY_AGAIN};
 
 /// The arguments of `migrate`, except for the configuration.
 #[derive(Debug, Default, Args)]
@@ -28,7 +30,7 @@ impl MigrateOptions {
         let targets = match &self.to {
             Some(url) => {
                 let database = parse_url_flag(url)
-                    .map_err(|error| (CONFIG, format!("error: --to: {error}")))?;
+                    .map_err(|error| (EXIT_CONFIG, format!("error: --to: {error}")))?;
                 MigrationTargets {
                     parking: Some(ParkingSettings::Database(database.clone())),
                     databases: vec![("--to".to_owned(), database)],
@@ -73,7 +75,7 @@ async fn migrate_worker_stores(
         {
             let message = "error: a worker of an earlier release is using the parking store, so nothing was migrated\n\
                 hint: restart its process with `--role gateway`, or stop it, and run this command again";
-            return Err((TRY_AGAIN, message.to_owned()));
+            return Err((EXIT_TRY_AGAIN, message.to_owned()));
         }
         shared = Some(store);
     }

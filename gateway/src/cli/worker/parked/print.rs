@@ -13,8 +13,8 @@ use hookgate_message::escape::{line, lines};
 use hookgate_payloads::{KEPT_ATTRIBUTE, KEPT_PREFIX};
 use serde::Serialize;
 
-use super::payload;
-use crate::cli::{CommandError, command_failure};
+use crate::cli::command_error::{CommandError, command_failure};
+use crate::cli::payload::format_payload;
 
 const COLUMN_TITLES: [&str; 8] = [
     "KEY",
@@ -336,7 +336,7 @@ fn print_event(parked: &ParkedEvent, out: &mut dyn Write) -> io::Result<()> {
             )],
         );
     }
-    let (form, text) = payload::format_payload(&body);
+    let (form, text) = format_payload(&body);
     print_field(
         out,
         "payload",

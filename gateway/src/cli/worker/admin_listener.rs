@@ -8,13 +8,14 @@ use bytes::Bytes;
 use hookgate_net::address::connectable;
 use hookgate_net::client::endpoint::Endpoint;
 use hookgate_parking::file::layout::ADMIN_FILE;
+use hookgate_worker::hosted::{AdminEndpoint, COMMAND_HEADER};
 use http::header::AUTHORIZATION;
 use http::{Method, Request, StatusCode};
 use http_body_util::Full;
 use tokio::time::timeout;
 
-use super::{CommandError, command_failure, runtime};
-use crate::admin::{AdminEndpoint, COMMAND_HEADER};
+use super::runtime;
+use crate::cli::command_error::{CommandError, command_failure};
 
 /// The timeout for status requests. It is shorter than the default timeout of health checks (5 s).
 const STATUS_TIMEOUT: Duration = Duration::from_secs(3);

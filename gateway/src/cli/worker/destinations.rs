@@ -7,25 +7,26 @@ use hookgate_backlog::settings::BacklogSettings;
 use hookgate_config::problem::nearest_name_hint;
 use hookgate_destinations::ConfiguredDestination;
 use hookgate_policy::clock::wall_ms;
+use hookgate_worker::hosted::WorkerPlan;
 use http::Method;
 
-use super::admin_client::{forward, send_request};
-use super::locator::WorkerLocator;
+use super::admin_listener::{forward, send_request};
 use super::parked::store::ParkingAccess;
-use super::{CommandError, command_failure, runtime};
-use crate::assembly::plan::WorkerPlan;
+use super::runtime;
+use crate::cli::ConfigFile;
+use crate::cli::command_error::{CommandError, command_failure};
 
 /// The timeout for a request that makes the worker write to its parking store.
 const STORE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Prints the running worker's destinations and their states.
-pub fn list(worker: &impl WorkerLocator, out: &mut dyn Write) -> Result<(), CommandError> {
-    forward(&worker.endpoint()?, "/destinations", out)
+pub fn list(file: &ConfigFile, out: &mut dyn Write) -> Result<(), CommandError> {
+    forward(&file.endpoint()?, "/destinations", out)
 }
 
 /// Pauses or resumes a destination for all workers. If no worker can be reached, changes the parking store directly.
 pub fn set_paused(
-    worker: &impl WorkerLocator,
+    file: &ConfigFile,
     name: &str,
     is_paused: bool,
     out: &mut dyn Write,
@@ -35,7 +36,7 @@ pub fn set_paused(
     } else {
         ("/destinations/resume", "active")
     };
-    let endpoint = worker.endpoint()?;
+    let endpoint = file.endpoint()?;
     let result = runtime()?.block_on(async {
         let unreachable_error =
             match send_request(&endpoint, Method::POST, path, name.into(), STORE_TIMEOUT).await {
@@ -44,8 +45,8 @@ pub fn set_paused(
                 Err(error) => error,
             };
         let (Some(names), Ok(ParkingAccess::Store(parking))) = (
-            worker.destination_names(),
-            ParkingAccess::open(worker, true).await,
+            file.destination_names(),
+            ParkingAccess::open_local(file, true).await,
         ) else {
             return Err(unreachable_error);
         };

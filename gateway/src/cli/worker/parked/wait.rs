@@ -14,8 +14,8 @@ use super::ChangeArgs;
 use super::pages::{PROGRESS_INTERVAL, Pages};
 use super::print::{self, count};
 use super::store::{ParkingAccess, outside_runtime};
-use crate::cli::locator::WorkerLocator;
-use crate::cli::{CommandError, command_failure, runtime};
+use crate::cli::command_error::{CommandError, command_failure};
+use crate::cli::worker::runtime;
 
 /// The interval for polling the keys that are being retried.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
@@ -36,13 +36,13 @@ struct RetryReport {
     plan: Option<String>,
 }
 
-pub(super) fn retry_and_wait<L: WorkerLocator>(
+pub(super) fn retry_and_wait(
     change @ ChangeArgs {
         which: selection,
         common,
         plan,
         ..
-    }: &ChangeArgs<L>,
+    }: &ChangeArgs,
     mut command: Command,
     out: &mut dyn Write,
     err: &mut dyn Write,

@@ -7,10 +7,13 @@ use hookgate_destinations::ConfiguredDestination;
 use hookgate_destinations::http::Http;
 use hookgate_engine::reshape::Reshaper;
 use hookgate_message::escape;
+use hookgate_worker::hosted::WorkerPlan;
+use hookgate_worker::sample;
+use hookgate_worker::sample::SampleFailure;
 
-use super::{CONFIG, CommandError, command_failure, runtime};
-use crate::assembly::plan::WorkerPlan;
-use crate::sample::{self, SampleFailure};
+use super::runtime;
+use crate::cli::EXIT_CONFIG;
+use crate::cli::command_error::{CommandError, command_failure};
 
 /// Sends a sample event to one of a worker's destinations.
 pub fn test_destination(
@@ -37,7 +40,7 @@ pub(super) fn find<'a>(
     match all.clone().find(|(other, _)| *other == name) {
         Some((_, ConfiguredDestination::Http(http))) => Ok(http),
         Some((_, ConfiguredDestination::Unavailable(unavailable))) => {
-            Err((CONFIG, format!("error: {}", unavailable.reason)))
+            Err((EXIT_CONFIG, format!("error: {}", unavailable.reason)))
         }
         Some(_) => Err(command_failure(format!(
             "{name:?} is not an HTTP destination
