@@ -1,24 +1,12 @@
 #!/usr/bin/env bash
 # Checks that the number of third-party crates that each package depends on stays within a budget, because every crate must be
-# built, reviewed and trusted. If a new dependency needs a higher budget, raise the number here and note the reason.
+# built, reviewed and trusted. If a new dependency needs a higher budget, raise the number here, and give the reason in
+# the commit message.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
 crates() { cargo tree --locked --edges normal --prefix none --format '{p}' -p "$1" | sed '/^hookgate/d; s/ (.*//' | sort -u; }
 
-# Forward proxies need hyper-util's matcher, which brings ipnet and base64.
-# Profiles with SSO need aws-sdk-sso, aws-sdk-ssooidc and sha1. In the consumer, sha1 also brings five small crates of an
-# older RustCrypto release, which the gateway already links.
-# The history adds lz4_flex, and rusqlite with six dependencies. In the consumer it also adds zstd with two
-# dependencies, which the gateway already links.
-# The management API adds axum, utoipa and their dependencies. rpds is in the consumer too.
-# The console adds maud with two dependencies for its macro.
-# S3 adds object_store, with chrono, quick-xml and parking_lot. Reading certificates adds x509-parser, with nom and its ASN.1 crates.
-# Tracing adds the OpenTelemetry SDK and exporter, with prost, rand and gzip. The gateway adds instant-acme, rcgen and proxy-header.
-# Templates add MiniJinja, and Kafka adds kafka-protocol. For templates, the consumer also gets the gateway's Brotli and multipart decoders.
-# Methods and dates in templates add minijinja-contrib, jiff and jiff-core, and their compiled code adds self_cell.
-# The program uses mimalloc.
-# The `hookgate` program includes the worker, and therefore its PostgreSQL client.
 is_over=0
 while read -r package budget; do
     count=$(crates "$package" | wc -l)

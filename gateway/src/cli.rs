@@ -27,6 +27,7 @@ mod overview;
 mod payload;
 mod plan;
 pub mod plugin;
+mod progress;
 mod providers;
 mod queue;
 mod ready;

@@ -224,7 +224,7 @@ sources_of_worker += [file for file in (root / "crates/storage/aws/src").rglob("
 # The statements for sending to a queue are in brokers.tf, and are compared below.
 worker_code = "".join(file.read_text() for file in sources_of_worker if not file.match("destinations/src/sqs.rs"))
 # The variables that set the log filter.
-log_variables = re.findall(r'"(\w+)"', re.search(r"const VARIABLES.*", text("crates/base/process/src/log/directives.rs"))[0])
+log_variables = re.findall(r'"(\w+)"', re.search(r"const VARIABLES.*", text("crates/base/process/src/log.rs"))[0])
 if not any(f'name = "{name}"' in text("infra/modules/worker/main.tf") for name in log_variables):
     problems.append("modules/worker/main.tf: the worker reads what it logs from another variable")
 

@@ -8,7 +8,6 @@ mod arguments;
 mod erase;
 mod export;
 pub(super) mod filter;
-mod progress;
 mod remote;
 mod replay;
 pub(super) mod replays;

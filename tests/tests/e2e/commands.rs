@@ -377,9 +377,10 @@ async fn every_line_on_standard_error_is_json_on_request() {
 async fn an_invalid_log_filter_is_logged() {
     let directory = setup::directory();
     let unreachable_args = ["health", "--admin", "127.0.0.1:1"];
-    let output = run_with_json_log(directory.path(), &unreachable_args, Some("inof")).await;
+    let output =
+        run_with_json_log(directory.path(), &unreachable_args, Some("hookgate=degub")).await;
     let lines = parse_json_log(&output.stderr);
     let (level, message) = &lines[0];
     assert_eq!(level, "WARN");
-    assert_contains(message, "did you mean `info` instead of `inof`?");
+    assert_contains(message, "the log filter is not understood");
 }

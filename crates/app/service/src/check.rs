@@ -205,9 +205,6 @@ fn check_online(
     } else {
         (problems.none(), None)
     };
-    found.add_all(Vec::from_iter(payloads::temporary_directory(
-        &loaded.settings,
-    )));
     found.add_all(damage::problems(&loaded.settings));
     found.add_all(stores::problems(&loaded.settings, fetched));
     found.add_all(payloads::inspect(&loaded.settings, fetched, retention));

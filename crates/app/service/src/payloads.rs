@@ -106,18 +106,6 @@ fn separate_store(settings: &Settings) -> Option<&PayloadLocation> {
     })
 }
 
-/// Warns if the store's directory is on a temporary file system.
-pub(super) fn temporary_directory(settings: &Settings) -> Option<Problem> {
-    let mount = separate_store(settings)?.temporary_mount()?;
-    let message = format!(
-        "the directory is on {mount}, so the spill does not outlive its container or a reboot"
-    );
-    Some(
-        Problem::warning(KeyPath::new(&["payloads", "directory"]), message)
-            .hint("mount a persistent volume there, or use `url` with S3"),
-    )
-}
-
 /// Tries the store, and compares a bucket's lifecycle rules with the retention that a remote queue has `reported`.
 pub(super) fn inspect(
     settings: &Settings,

@@ -1,15 +1,18 @@
 //! Sets up logging to standard error.
 
 mod context;
-mod directives;
 mod format;
 
 use std::io::{self, IsTerminal as _};
 
+use tracing_subscriber::EnvFilter;
 use tracing_subscriber::prelude::*;
 
 pub use context::LogContext;
 pub use format::{JsonFormat, TextFormat};
+
+/// The variables that can hold the filter. The first one that is not blank applies.
+const VARIABLES: [&str; 2] = ["RUST_LOG", "HOOKGATE_LOG"];
 
 /// The format of log lines.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
@@ -28,7 +31,12 @@ impl LogFormat {
     /// Panics if a global subscriber is already installed.
     #[must_use]
     pub fn init(self) -> Option<String> {
-        let (filter, warning) = directives::read(|name| std::env::var_os(name));
+        let mut values = VARIABLES.into_iter().flat_map(std::env::var);
+        let directives = values.find(|value| !value.trim().is_empty());
+        let filter = EnvFilter::try_new(directives.as_deref().unwrap_or("info"));
+        let warning = (filter.as_ref().err())
+            .map(|error| format!("the log filter is not understood, so `info` is used: {error}"));
+        let filter = filter.unwrap_or_else(|_| EnvFilter::new("info"));
         let registry = tracing_subscriber::registry().with(filter);
         let layer = tracing_subscriber::fmt::layer()
             .log_internal_errors(true)

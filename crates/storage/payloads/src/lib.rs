@@ -21,7 +21,6 @@ mod directory;
 mod large;
 mod lifecycle;
 mod location;
-mod mount;
 mod objects;
 mod postgres;
 mod s3;

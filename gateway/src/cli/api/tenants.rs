@@ -5,7 +5,6 @@ mod apply;
 mod export;
 mod file;
 mod plan;
-mod progress;
 mod secrets;
 
 use std::io::Write;

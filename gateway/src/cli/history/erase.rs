@@ -7,11 +7,11 @@ use hookgate_history::Filter;
 use hookgate_message::escape;
 
 use super::access::History;
-use super::progress::Progress;
 use super::{SourceFilter, count_with_noun, find, parse_non_empty, write_json};
 use crate::cli::admin_client::AdminClientError;
 use crate::cli::api::OptionalApi;
 use crate::cli::plan::{PlanArgs, plan_id};
+use crate::cli::progress::Progress;
 
 /// The arguments of `history erase`.
 #[derive(Debug, clap::Args)]
@@ -91,9 +91,12 @@ impl EraseCommand {
             };
             history.record(&self.within.file, &record, err);
         }
-        let mut line = Progress::new(err);
-        let show_progress = move |erased| {
-            line.show(|| format!("{} erased so far", count_with_noun(erased, "event")));
+        let mut line = Progress::start();
+        let show_progress = |erased| {
+            line.show(
+                err,
+                format!("{} erased so far", count_with_noun(erased, "event")),
+            );
         };
         let erased = history.erase(
             self.id.as_deref(),

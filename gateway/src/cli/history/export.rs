@@ -7,9 +7,9 @@ use hookgate_message::escape;
 use serde::Serialize;
 
 use super::filter::{self, EventFilter};
-use super::progress::Progress;
 use super::{count_with_noun, warn_of_gaps};
 use crate::cli::admin_client::AdminClientError;
+use crate::cli::progress::Progress;
 
 #[derive(Serialize)]
 struct ExportedEvent<'a> {
@@ -27,7 +27,7 @@ pub(super) fn run(
     let filter = events.filter(&mut history)?;
     let selection = filter.before(filter::arrival_cutoff(&mut history, &filter)?);
     let mut out = BufWriter::new(out);
-    let mut progress = Progress::new(err);
+    let mut progress = Progress::start();
     let mut exported = 0;
     let mut damaged_payloads = Vec::new();
     let mut page_cursor = None;
@@ -44,7 +44,10 @@ pub(super) fn run(
         out.flush()?;
         damaged_payloads.extend(payloads.damaged);
         exported += page.events.len() as u64;
-        progress.show(|| format!("{} exported so far", count_with_noun(exported, "event")));
+        progress.show(
+            err,
+            format!("{} exported so far", count_with_noun(exported, "event")),
+        );
         // Large bodies end a page early, and the events after them would be searched for in vain.
         limit = (2 * page.events.len()).clamp(1, MAX_PAGE);
         page_cursor = page.next;
@@ -52,7 +55,6 @@ pub(super) fn run(
             break;
         }
     }
-    drop(progress);
     writeln!(err, "exported {}", count_with_noun(exported, "event"))?;
     let (gaps, removed) = history.omissions(&filter)?;
     filter::warn_of_retention(removed, &filter, err)?;

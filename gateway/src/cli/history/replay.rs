@@ -11,11 +11,11 @@ use serde::Serialize;
 
 use super::access::History;
 use super::filter::{self, EventFilter};
-use super::progress::Progress;
 use super::{count_with_noun, only_tenant, parse_non_empty, replays, warn_of_gaps, write_json};
 use crate::cli::admin_client::{AdminClientError, load_running_config};
 use crate::cli::api::print_warnings;
 use crate::cli::operator::parse_note;
+use crate::cli::progress::Progress;
 
 /// The arguments of `history replay`.
 #[derive(Debug, clap::Args)]
@@ -125,7 +125,7 @@ impl Preview {
     ) -> Result<Self, AdminClientError> {
         let filter = &request.selection();
         let mut preview = Self::default();
-        let mut progress = Progress::new(err);
+        let mut progress = Progress::start();
         let mut page_cursor = None;
         loop {
             let page = store.search(filter, Order::OldestFirst, page_cursor, MAX_PAGE)?;
@@ -137,7 +137,10 @@ impl Preview {
                 preview.still_live += u64::from(event.state == State::Queued);
                 preview.dropped += u64::from(event.is_dropped());
             }
-            progress.show(|| format!("{} found so far", count_with_noun(preview.events, "event")));
+            progress.show(
+                err,
+                format!("{} found so far", count_with_noun(preview.events, "event")),
+            );
             page_cursor = page.next;
             if page_cursor.is_none() {
                 return Ok(preview);

@@ -11,11 +11,11 @@ use hookgate_process::clock::{Clock as _, SystemClock};
 use serde_json::json;
 
 use super::access::History;
-use super::progress::{Progress, progress_bar};
 use super::{count_with_noun, filter, open, parse_name, warn_of_gaps, write_json};
 use crate::cli::admin_client::{AdminClientError, exit_code, runtime};
 use crate::cli::api::OptionalApi;
 use crate::cli::operator::parse_note;
+use crate::cli::progress::Progress;
 use crate::cli::{ConfigFile, help};
 
 /// The interval at which a job is read while it is followed.
@@ -80,7 +80,7 @@ pub enum ReplaysCommand {
 /// The options of `replays show`.
 #[derive(Debug, Args)]
 pub struct ShowOptions {
-    /// Show a progress bar until the job has ended
+    /// Show the progress until the job has ended
     #[arg(long)]
     follow: bool,
     /// Maximum number of stopped keys to show
@@ -185,11 +185,7 @@ fn cancel(
 fn progress_line(replay: &Replay, state: ReplayState, names_obstacle: bool) -> String {
     let progress = &replay.progress;
     let progress_text = if progress.is_selected {
-        format!(
-            "{} {}",
-            progress_bar(progress.counts.done(), progress.total),
-            report::format_progress(replay)
-        )
+        report::format_progress(replay)
     } else {
         format!(
             "{} selected so far",
@@ -205,7 +201,7 @@ fn progress_line(replay: &Replay, state: ReplayState, names_obstacle: bool) -> S
 /// Shows a job's progress until it has ended.
 fn follow(history: &mut History, id: u64, err: &mut dyn Write) -> Result<(), AdminClientError> {
     let runtime = runtime()?;
-    let mut progress = Progress::new(err);
+    let mut progress = Progress::start();
     let started_at = Instant::now();
     loop {
         let replay = history.replay(id, 0).map_err(|error| {
@@ -218,7 +214,10 @@ fn follow(history: &mut History, id: u64, err: &mut dyn Write) -> Result<(), Adm
         if state.has_ended() {
             return Ok(());
         }
-        progress.show(|| progress_line(&replay, state, started_at.elapsed() >= START_DELAY));
+        progress.show(
+            err,
+            progress_line(&replay, state, started_at.elapsed() >= START_DELAY),
+        );
         runtime.block_on(async { tokio::time::sleep(POLL_INTERVAL).await });
     }
 }

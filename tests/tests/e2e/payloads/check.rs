@@ -16,17 +16,6 @@ async fn a_provider_that_never_retries_gets_a_warning_unless_it_spills() {
 }
 
 #[tokio::test]
-async fn a_payload_directory_on_tmpfs_gets_a_warning() {
-    let tmpfs_directory = tempfile::tempdir_in("/dev/shm").unwrap();
-    let site = AppSite::new(&[&format!(
-        "payloads.directory = '{}'",
-        tmpfs_directory.path().display()
-    )])
-    .await;
-    assert_contains(&site.run("check").await, "does not outlive");
-}
-
-#[tokio::test]
 async fn invalid_settings_and_an_unusable_store_are_errors() {
     let (_server, endpoint) = failing_s3().await;
     for (settings, key) in [

@@ -39,16 +39,7 @@ async fn init_names_the_url_and_the_secret_and_its_route_belongs_to_the_tenant()
     text = text.replace("\"compiled\"", &format!("{:?}", setup::PLUGIN_CACHE));
     fs::write(work_dir.join("hookgate.toml"), &text).unwrap();
     let report = run(work_dir, "check", 0).await;
-    // On some machines, the test's directory is in memory or in a container.
-    let is_temporary = report.contains("does not outlive its container");
-    assert_contains(
-        &report,
-        if is_temporary {
-            "\n1 problem in"
-        } else {
-            "no problems"
-        },
-    );
+    assert_contains(&report, "no problems");
     fs::write(
         work_dir.join("hookgate.toml"),
         text + &setup::orders_source("other", "orders", "SECRET"),

@@ -157,13 +157,16 @@ async fn assert_hosts_are_checked(worker: &Worker, token: &str) {
 #[tokio::test]
 async fn both_log_variables_are_read_and_rust_log_is_preferred() {
     let directory = setup::directory();
-    // The warning about an invalid filter names the variable that was read.
-    for set in [&["RUST_LOG", "HOOKGATE_LOG"][..], &["HOOKGATE_LOG"]] {
+    for (rust_log, hookgate_log, is_invalid) in [
+        ("a=b=c", "info", true),
+        ("info", "a=b=c", false),
+        (" ", "a=b=c", true),
+    ] {
         let mut command = gateway::command(directory.path());
         command.args(["completions", "bash"]).env_clear();
-        command.envs(set.iter().map(|name| (name, "inof")));
+        command.envs([("RUST_LOG", rust_log), ("HOOKGATE_LOG", hookgate_log)]);
         let log = cli::expect(&mut command, 0).await.text();
-        assert_contains(&log, &format!("{} is not understood", set[0]));
+        assert_eq!(log.contains("the log filter is not understood"), is_invalid);
     }
 }
 

@@ -16,11 +16,11 @@ use serde_json::{Value, json};
 use super::export::read_tenant;
 use super::file::{self, entries};
 use super::plan::{PlannedChange, Stage, TenantPlan};
-use super::progress::StepCounter;
 use crate::cli::admin_client::AdminClientError;
 use crate::cli::api::client::describe_problem;
 use crate::cli::api::{ApiArgs, ApiClient, ApiCommand, print};
 use crate::cli::plan::{PlanArgs, plan_id};
+use crate::cli::progress::StepCounter;
 
 const MAX_FILE_BYTES: u64 = 256 << 20;
 

@@ -6,10 +6,10 @@ use http::StatusCode;
 use serde_json::{Value, json};
 
 use super::file::{self, ACCOUNTS_TABLE, COLLECTIONS, SETTINGS_TABLES, TENANT_FIELDS};
-use super::progress::StepCounter;
 use super::secrets;
 use crate::cli::admin_client::AdminClientError;
 use crate::cli::api::{ApiArgs, ApiClient, ApiCommand, parse_name};
+use crate::cli::progress::StepCounter;
 
 /// The arguments of `tenants export`.
 #[derive(Debug, clap::Args)]
