@@ -83,7 +83,7 @@ fn build_shipped_providers() -> Result<(), Box<dyn Error>> {
 fn rerun_if_sources_change(plugins: &Path) -> io::Result<()> {
     println!("cargo::rerun-if-env-changed={TOOLCHAIN_VARIABLE}");
     println!("cargo::rerun-if-env-changed={DEMO_PLUGINS_VARIABLE}");
-    println!("cargo::rerun-if-changed=../../wit");
+    println!("cargo::rerun-if-changed=../../../wit");
     println!("cargo::rerun-if-changed=../template");
     for entry in fs::read_dir(plugins)? {
         let name = entry?.file_name();

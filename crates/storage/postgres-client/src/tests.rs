@@ -108,7 +108,7 @@ fn the_environment_has_the_defaults_of_the_tls_parameters() {
     let missing = parse("postgres://db/a", "", "missing.pem".as_ref())
         .unwrap_err()
         .to_string();
-    assert!(missing.contains("postgres/missing.pem"), "{missing}");
+    assert!(missing.contains("postgres-client/missing.pem"), "{missing}");
 }
 
 #[test]

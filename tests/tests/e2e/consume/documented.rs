@@ -21,7 +21,10 @@ const TYPESCRIPT_CONSUMER: &str = concat!(
     env!("CARGO_MANIFEST_DIR"),
     "/../docs/guides/consumers/consume.mts"
 );
-const RUST_CONSUMER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../consumer/examples/sdk.rs");
+const RUST_CONSUMER: &str = concat!(
+    env!("CARGO_MANIFEST_DIR"),
+    "/../crates/deliver/consumer/examples/sdk.rs"
+);
 
 /// The configuration of a source that accepts arbitrary bytes as the body.
 const BINARY_SOURCE_CONFIG: &str = "[tenants.acme.sources.bytes]\nplugin = \"hmac\"\nsecrets.secret = [\"env:SECRET\"]\n\

@@ -1,4 +1,4 @@
-//! The steps of an event from the queue, in [`Delivery::run`].
+//! The steps of an event from the queue, in [`EventPipeline::run`].
 //!
 //! [`crate::queue`] runs them for one event of a key at a time. It then deletes the event's message, and calls
 //! [`record_acknowledgement`].

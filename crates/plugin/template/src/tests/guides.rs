@@ -11,7 +11,7 @@ use super::*;
 fn read_all(directory: &str) -> Vec<String> {
     let entries = fs::read_dir(
         Path::new(env!("CARGO_MANIFEST_DIR"))
-            .join("../..")
+            .join("../../..")
             .join(directory),
     )
     .unwrap();
