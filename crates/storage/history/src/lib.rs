@@ -45,7 +45,7 @@ pub use error::HistoryError;
 pub use key::COPY_FIELD;
 pub use payload::Payload;
 pub use record::{DeliveryRecord, EventRecord, Record, State, Step, StepKind, held_backlog};
-pub use recorder::Recorder;
+pub use recorder::{Recorder, RecorderCounters};
 pub use settings::{Connect, Connecting, HistorySettings, Location, Retention};
 pub use store::HistoryStore;
 pub use store::accounts::{ACCOUNT_FIELD, AccountEvents, EarlierCounts, SeenAccount};

@@ -4,6 +4,7 @@
 //! [`Recorder::flush`] waits, and only while the store keeps up.
 
 mod buffer;
+mod counters;
 mod pointers;
 mod recent;
 mod sampler;
@@ -18,11 +19,11 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use buffer::{Buffer, Change, Target};
+pub use counters::RecorderCounters;
 use hookgate_interfaces::history::HistorySink;
 use hookgate_message::{Message, Received};
 use hookgate_process::clock::{SharedClock, SystemClock, millis};
 use hookgate_process::outage::OutageLog;
-use hookgate_telemetry::RecorderMetrics;
 use recent::RecentEvents;
 use sampler::Sampler;
 use tokio::sync::watch;
@@ -63,7 +64,7 @@ struct Shared {
     /// Wakes the writer.
     wake: Condvar,
     progress: watch::Sender<Progress>,
-    metrics: RecorderMetrics,
+    metrics: RecorderCounters,
     /// Whether the writer has opened the store. It then does not create it again in PostgreSQL, so that it can be restored.
     has_opened: AtomicBool,
     awaits_restore: AtomicBool,
@@ -125,13 +126,13 @@ pub struct Recorder(Arc<RecorderState>);
 
 impl Default for Recorder {
     fn default() -> Self {
-        Self::new(Arc::new(SystemClock), RecorderMetrics::default())
+        Self::new(Arc::new(SystemClock), RecorderCounters::default())
     }
 }
 
 impl Recorder {
     /// Creates a recorder that is off.
-    pub fn new(clock: SharedClock, metrics: RecorderMetrics) -> Self {
+    pub fn new(clock: SharedClock, metrics: RecorderCounters) -> Self {
         Self(Arc::new(RecorderState {
             shared: Arc::new(Shared {
                 buffer: Mutex::default(),

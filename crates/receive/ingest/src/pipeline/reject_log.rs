@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use hookgate_history::Recorder;
+use hookgate_history::{Recorder, RecorderCounters};
 use hookgate_plugin_host::delivery::Delivery;
 use hookgate_process::clock::SharedClock;
 use hookgate_telemetry::{SharedTelemetry, target};
@@ -26,7 +26,16 @@ pub struct DeliveryLog {
 
 impl DeliveryLog {
     pub(super) fn new(clock: &SharedClock, telemetry: &SharedTelemetry) -> Self {
-        let history = Recorder::new(Arc::clone(clock), telemetry.history_metrics());
+        let metrics = telemetry.history_metrics();
+        let counters = RecorderCounters {
+            written: metrics.written,
+            lost: metrics.lost,
+            unsampled: metrics.unsampled,
+            removed_early: metrics.removed_early,
+            behind: metrics.behind,
+            size: metrics.size,
+        };
+        let history = Recorder::new(Arc::clone(clock), counters);
         Self {
             rejects: RejectLog::new(history.clone()),
             history,

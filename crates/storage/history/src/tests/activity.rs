@@ -1,7 +1,6 @@
 //! Tests the counts, and the latest results at sources and destinations.
 
 use hookgate_process::clock::ManualClock;
-use hookgate_telemetry::RecorderMetrics;
 
 use super::*;
 use crate::activity::{MINUTE, Tally};
@@ -105,7 +104,7 @@ contract! {
 
     fn a_recorder_counts_what_it_does_not_sample(site) {
         let mut store = site.store();
-        let recorder = Recorder::new(ManualClock::at(START_MS), RecorderMetrics::default());
+        let recorder = Recorder::new(ManualClock::at(START_MS), RecorderCounters::default());
         recorder.configure(Some(HistorySettings { location: site.location.clone(), retention: RETENTION }));
         // These are more tenants than one write stores.
         for n in 0..500 {

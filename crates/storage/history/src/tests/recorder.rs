@@ -5,13 +5,15 @@ use std::sync::atomic::Ordering::Relaxed;
 
 use futures_util::FutureExt as _;
 use hookgate_process::clock::{Clock as _, ManualClock, SystemClock};
-use hookgate_telemetry::RecorderMetrics;
 use tokio::runtime::{Builder, Runtime};
 
 use super::*;
 
 fn recorder(location: &Location) -> (Recorder, Runtime) {
-    let recorder = Recorder::new(ManualClock::at(START_MS + 5000), RecorderMetrics::default());
+    let recorder = Recorder::new(
+        ManualClock::at(START_MS + 5000),
+        RecorderCounters::default(),
+    );
     recorder.configure(Some(HistorySettings {
         location: location.clone(),
         retention: RETENTION,
@@ -52,7 +54,7 @@ fn a_process_whose_clock_is_ahead_of_the_database_removes_nothing_early() {
     store.write(&[event_at("recent", now).record()]).unwrap();
 
     let fast_time = now + 100 * DAY;
-    let recorder = Recorder::new(ManualClock::at(fast_time), RecorderMetrics::default());
+    let recorder = Recorder::new(ManualClock::at(fast_time), RecorderCounters::default());
     recorder.configure(Some(HistorySettings {
         location: site.location.clone(),
         retention: RETENTION,
