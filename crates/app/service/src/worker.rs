@@ -208,7 +208,10 @@ impl WorkerHost {
                     let broker =
                         |queue| LocalBroker::new(Arc::clone(&queues), queue, worker.limits());
                     worker
-                        .run(broker(QueueId::Events), Some(broker(QueueId::Dead)))
+                        .run(
+                            Arc::new(broker(QueueId::Events)),
+                            Some(Arc::new(broker(QueueId::Dead))),
+                        )
                         .await;
                 }
                 (None, None, None) => {}

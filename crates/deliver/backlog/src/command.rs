@@ -91,7 +91,7 @@ impl Command {
     }
 
     /// Runs the command on all pages and returns the combined report.
-    pub async fn run(&self, parking: &impl Parking, now: u64) -> Result<Report, ParkingError> {
+    pub async fn run(&self, parking: &Parking, now: u64) -> Result<Report, ParkingError> {
         self.run_recorded(parking, &RelatedStores::default(), now)
             .await
     }
@@ -99,7 +99,7 @@ impl Command {
     /// Runs the command, and applies its removals to the related stores.
     pub async fn run_recorded(
         &self,
-        parking: &impl Parking,
+        parking: &Parking,
         related: &RelatedStores,
         now: u64,
     ) -> Result<Report, ParkingError> {
@@ -121,7 +121,7 @@ impl Command {
     }
 
     /// Runs the command on one page. A page may have no matching keys even if more pages follow.
-    pub async fn page(&self, parking: &impl Parking, now: u64) -> Result<Report, ParkingError> {
+    pub async fn page(&self, parking: &Parking, now: u64) -> Result<Report, ParkingError> {
         self.page_at(parking, None, &RelatedStores::default(), now)
             .await
     }
@@ -129,7 +129,7 @@ impl Command {
     /// Like [`Self::page`]. With a `destination`, selects only the events that are parked for that destination alone.
     pub async fn page_at(
         &self,
-        parking: &impl Parking,
+        parking: &Parking,
         destination: Option<&str>,
         related: &RelatedStores,
         now: u64,
@@ -141,7 +141,7 @@ impl Command {
     /// Like [`Self::page`], within a scope.
     pub async fn page_in(
         &self,
-        parking: &impl Parking,
+        parking: &Parking,
         scope: ParkedScope<'_>,
         unit: SkipUnit,
         related: &RelatedStores,
@@ -206,7 +206,7 @@ impl Command {
     /// Returns a key's report row, or `None` if the command does not select the key.
     async fn report_row(
         &self,
-        parking: &ParkedView<'_, impl Parking>,
+        parking: &ParkedView<'_>,
         group: String,
         parts: ParkedParts,
     ) -> Result<Option<Row>, ParkingError> {
@@ -281,7 +281,7 @@ impl Command {
 
     async fn apply_changes(
         &self,
-        parking: &ParkedView<'_, impl Parking>,
+        parking: &ParkedView<'_>,
         rows: &[Row],
         plans: &[ItemSkip],
         related: &RelatedStores,
@@ -334,7 +334,7 @@ impl Command {
     /// in the meantime are delivered, not dropped.
     async fn drop_events(
         &self,
-        parking: &ParkedView<'_, impl Parking>,
+        parking: &ParkedView<'_>,
         row: &Row,
         change: &mut Change,
         removals: &mut Removals<'_>,

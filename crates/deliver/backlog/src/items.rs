@@ -27,18 +27,18 @@ pub fn log_deletion(result: Result<(), ParkingError>) {
 }
 
 /// Deletes the records of an event that no longer waits for a destination. An event without progress costs only one read.
-pub async fn forget_items(parking: &impl Parking, destination: &str, idempotency_key: &str) {
+pub async fn forget_items(parking: &Parking, destination: &str, idempotency_key: &str) {
     let key = ReservedKey::SentItems(None, destination, idempotency_key).encode();
     if !parking
-        .done(&key)
+        .read_progress(&key)
         .await
         .is_ok_and(|stored| stored.is_empty())
     {
         log_deletion(
             parking
-                .forget(&ReservedKey::SkippedItems(destination, idempotency_key).encode())
+                .delete_progress(&ReservedKey::SkippedItems(destination, idempotency_key).encode())
                 .await,
         );
-        log_deletion(parking.forget(&key).await);
+        log_deletion(parking.delete_progress(&key).await);
     }
 }

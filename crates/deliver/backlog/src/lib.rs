@@ -22,7 +22,6 @@
 //!
 //! `hookgate_engine::processing` decides when an event moves to the backlog, and delivers it from there.
 
-pub mod built_in;
 mod change;
 pub mod checksum;
 pub mod command;
@@ -48,12 +47,10 @@ pub mod view;
 mod writer;
 
 use std::collections::BTreeMap;
-use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
-use change::{Audit, Change};
 pub use error::ParkingError;
 use hookgate_policy::event::Event;
 use hookgate_policy::failure_record::FailureRecord;
@@ -163,77 +160,8 @@ impl ParkedTotals {
     }
 }
 
-/// A durable store for backlogs, parked events and delivery progress.
-///
-/// In the methods, `group` is an ordering key ([`Event::group`]), and `idempotency_key` identifies an event
-/// ([`Event::idempotency_key`]).
-///
-/// # Cancel safety
-///
-/// If a future is dropped, the operation either took effect completely or not at all. Every operation is safe to
-/// repeat.
-///
-/// # What this does not do
-///
-/// The store does not deliver events or decide which events to park; the engine does. Parked events never expire.
-pub trait Parking: Send + Sync + 'static {
-    /// Returns a key's state, or `None` if the key is not parked.
-    fn key(&self, group: &str) -> impl Future<Output = Result<Option<Key>, ParkingError>> + Send;
-
-    /// Returns up to `limit` parked keys whose names sort after `after`, in name order. A shorter page is the last
-    /// page.
-    fn keys(
-        &self,
-        after: Option<&str>,
-        limit: usize,
-    ) -> impl Future<Output = Result<Vec<(String, Key)>, ParkingError>> + Send;
-
-    /// Returns up to `limit` of a key's events whose sequence numbers sort after `after`, in order. A shorter page is
-    /// the last page.
-    fn events(
-        &self,
-        group: &str,
-        after: Option<&str>,
-        limit: usize,
-    ) -> impl Future<Output = Result<Vec<ParkedEvent>, ParkingError>> + Send;
-
-    /// Returns the names of the destinations that have already received an event.
-    fn done(
-        &self,
-        idempotency_key: &str,
-    ) -> impl Future<Output = Result<Vec<String>, ParkingError>> + Send;
-
-    /// Records the names of the destinations that have received an event.
-    fn progress(
-        &self,
-        idempotency_key: &str,
-        done: &[String],
-    ) -> impl Future<Output = Result<(), ParkingError>> + Send;
-
-    /// Deletes the progress record of an acknowledged event.
-    fn forget(
-        &self,
-        idempotency_key: &str,
-    ) -> impl Future<Output = Result<(), ParkingError>> + Send;
-
-    /// Applies an operator's change. The change may be interrupted partway, but never takes effect before its audit
-    /// record is durable. A worker that holds the lease on an affected key keeps the lease.
-    fn change(&self, change: &Change) -> impl Future<Output = Result<(), ParkingError>> + Send;
-
-    /// Returns up to `limit` audit records, newest first.
-    fn audit(&self, limit: usize) -> impl Future<Output = Result<Vec<Audit>, ParkingError>> + Send;
-
-    /// Returns the store through the backlog's interface.
-    fn backlog(&self) -> Arc<dyn BacklogStore>;
-}
-
-/// Returns a key's first parked event, if there is one.
-pub async fn first(
-    parking: &impl Parking,
-    group: &str,
-) -> Result<Option<ParkedEvent>, ParkingError> {
-    Ok(parking.events(group, None, 1).await?.pop())
-}
+/// A parking store of any kind. Parked events never expire.
+pub type Parking = Arc<dyn BacklogStore>;
 
 /// The duration of a worker's lease on a key. The lease expires unless the worker renews it.
 pub const LEASE_DURATION: Duration = Duration::from_secs(15);

@@ -86,22 +86,24 @@ impl ParkedParts {
     }
 }
 
-/// The parked keys of a store, within a scope. The methods have the contracts of those of `Parking`.
+/// The parked keys of a store, within a scope.
 #[derive(Clone, Copy)]
 pub struct ParkedKeys<'a> {
     pub(crate) store: &'a dyn BacklogStore,
     pub(crate) scope: ParkedScope<'a>,
 }
 
-impl<'a> ParkedKeys<'a> {
-    /// Selects all parked events of a store.
-    pub(crate) fn everything(store: &'a dyn BacklogStore) -> Self {
-        Self {
-            store,
+impl dyn BacklogStore {
+    /// Selects all parked events.
+    pub fn parked_keys(&self) -> ParkedKeys<'_> {
+        ParkedKeys {
+            store: self,
             scope: ParkedScope::Everything,
         }
     }
+}
 
+impl ParkedKeys<'_> {
     /// Returns the combined state of a key's parked parts.
     pub async fn key(self, group: &str) -> Result<Option<Key>, ParkingError> {
         Ok(self.parts(group).await?.combined())

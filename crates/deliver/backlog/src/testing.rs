@@ -8,6 +8,8 @@
 
 pub mod memory;
 
+use std::sync::Arc;
+
 use hookgate_policy::event::Event;
 use hookgate_policy::failure_record::FailureRecord;
 use hookgate_policy::testing::sample;
@@ -17,7 +19,8 @@ use crate::held::HeldEvent;
 use crate::key::{AddReason, NewEntry};
 use crate::record::{BacklogEntry, EntryRoute, KeyRecord};
 use crate::route_check::RouteCheck;
-use crate::{Backlog, ParkedTotals, Parking, ParkingError};
+use crate::store::BacklogStore;
+use crate::{Backlog, ParkedEvent, ParkedTotals, Parking, ParkingError};
 
 /// The time at which sample events are parked and commands run.
 pub const NOON: u64 = 1_700_000_000_000;
@@ -53,14 +56,19 @@ pub fn rejection() -> FailureRecord {
     }
 }
 
+/// Returns another handle to a store.
+pub fn shared(store: &(impl BacklogStore + Clone)) -> Parking {
+    Arc::new(store.clone())
+}
+
 /// Adds an event to the held backlog at the time `now`. With `failed`, the event parks its key.
 pub async fn try_hold(
-    parking: &impl Parking,
+    parking: &Parking,
     event: Event,
     failed: Option<FailureRecord>,
     now: u64,
 ) -> Result<(), ParkingError> {
-    let backlog = Backlog::new(parking.backlog());
+    let backlog = Backlog::new(Arc::clone(parking));
     let records = backlog.store.records(event.group()).await?;
     let mut held = HeldEvent::new(event, &records, &[], failed);
     held.new.entry.added_at = now;
@@ -70,12 +78,12 @@ pub async fn try_hold(
 }
 
 /// Parks an event for all destinations, after a [`rejection`].
-pub async fn park_for_all(parking: &impl Parking, event: Event) {
+pub async fn park_for_all(parking: &Parking, event: Event) {
     (try_hold(parking, event, Some(rejection()), NOON).await).unwrap();
 }
 
 /// Adds an event behind those that are parked for all destinations.
-pub async fn follow(parking: &impl Parking, event: Event) {
+pub async fn follow(parking: &Parking, event: Event) {
     try_hold(parking, event, None, NOON).await.unwrap();
 }
 
@@ -93,27 +101,33 @@ pub fn command(kind: CommandKind, key: Option<&str>) -> Command {
 }
 
 /// Runs a [`command`] that must succeed.
-pub async fn run_command(parking: &impl Parking, kind: CommandKind, key: Option<&str>) -> Report {
+pub async fn run_command(parking: &Parking, kind: CommandKind, key: Option<&str>) -> Report {
     command(kind, key).run(parking, NOON).await.unwrap()
 }
 
+/// Returns a key's first parked event, if there is one.
+pub async fn first(parking: &Parking, group: &str) -> Result<Option<ParkedEvent>, ParkingError> {
+    let events = parking.parked_keys().events(group, None, 1).await?;
+    Ok(events.into_iter().next())
+}
+
 /// Returns the ids of a key's first ten parked events.
-pub async fn ids(parking: &impl Parking, group: &str) -> Vec<String> {
-    let events = parking.events(group, None, 10).await.unwrap();
+pub async fn ids(parking: &Parking, group: &str) -> Vec<String> {
+    let events = parking.parked_keys().events(group, None, 10).await.unwrap();
     let ids = events.iter().map(|parked| parked.event.id().to_owned());
     ids.collect()
 }
 
 /// Counts all parked keys and events.
-pub async fn amount(parking: &impl Parking) -> ParkedTotals {
-    let keys = parking.keys(None, usize::MAX).await.unwrap();
+pub async fn amount(parking: &Parking) -> ParkedTotals {
+    let keys = parking.parked_keys().keys(None, usize::MAX).await.unwrap();
     keys.iter()
         .map(|(_, key)| key)
         .fold(ParkedTotals::default(), ParkedTotals::with)
 }
 
 /// Parks a key with the given number of events, numbered from 0.
-pub async fn fill(parking: &impl Parking, group: &str, events: u64) {
+pub async fn fill(parking: &Parking, group: &str, events: u64) {
     let event = |n| sample(group, &format!("{group}{n}"), n);
     park_for_all(parking, event(0)).await;
     for n in 1..events {

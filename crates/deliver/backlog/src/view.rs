@@ -7,7 +7,6 @@ use hookgate_policy::event::Event;
 
 use crate::change::Change;
 use crate::parked::{ParkedKeys, ParkedParts, ParkedScope};
-use crate::store::BacklogStore;
 use crate::{
     EVENTS_PAGE_SIZE, KEYS_PAGE_SIZE, Key, ParkedEvent, ParkedTotals, Parking, ParkingError, parked,
 };
@@ -16,25 +15,20 @@ use crate::{
 const PAGE_DELAY: Duration = Duration::from_millis(100);
 
 /// The parked keys of a store within a scope.
-pub struct ParkedView<'a, P> {
-    pub(crate) parking: &'a P,
-    backlog: Arc<dyn BacklogStore>,
+pub struct ParkedView<'a> {
+    pub(crate) parking: &'a Parking,
     scope: ParkedScope<'a>,
 }
 
-impl<'a, P: Parking> ParkedView<'a, P> {
+impl<'a> ParkedView<'a> {
     /// Creates a view of the parked events within `scope`.
-    pub fn new(parking: &'a P, scope: ParkedScope<'a>) -> Self {
-        Self {
-            parking,
-            backlog: parking.backlog(),
-            scope,
-        }
+    pub fn new(parking: &'a Parking, scope: ParkedScope<'a>) -> Self {
+        Self { parking, scope }
     }
 
     fn scoped_keys(&self) -> ParkedKeys<'_> {
         ParkedKeys {
-            store: &*self.backlog,
+            store: &**self.parking,
             scope: self.scope,
         }
     }
@@ -78,9 +72,10 @@ impl<'a, P: Parking> ParkedView<'a, P> {
             .await
     }
 
-    /// Applies an operator's change within the scope.
+    /// Applies an operator's change within the scope. It may be interrupted partway, but never takes effect before its audit
+    /// record is durable. A worker that holds the lease on an affected key keeps it.
     pub async fn change(&self, change: &Change) -> Result<parked::RemovedEntries, ParkingError> {
-        parked::change(Arc::clone(&self.backlog), self.scope, change).await
+        parked::change(Arc::clone(self.parking), self.scope, change).await
     }
 
     /// Calls `visit_key` for every key and returns the totals.

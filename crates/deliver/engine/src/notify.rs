@@ -14,9 +14,9 @@ mod tests;
 use std::collections::{HashMap, VecDeque};
 use std::time::Duration;
 
+use hookgate_backlog::ParkingError;
 use hookgate_backlog::key::AddReason;
 use hookgate_backlog::record::BacklogId;
-use hookgate_backlog::{Parking, ParkingError};
 use hookgate_interfaces::reserved::ReservedKey;
 use hookgate_message::Received;
 use hookgate_policy::clock::{milliseconds, wall_ms};
@@ -54,8 +54,8 @@ const MAX_CLOCK_SKEW_MS: u64 = 10_000;
 const MAX_INCIDENTS: usize = 20_000;
 const MAX_PARKED_KEYS: usize = 500;
 
-pub(crate) struct Notifier<'a, D, P> {
-    worker: &'a BacklogWorker<D, P>,
+pub(crate) struct Notifier<'a, D> {
+    worker: &'a BacklogWorker<D>,
     /// The keys and due times of the open incidents. Their records are read again only after a change.
     open: HashMap<String, u64>,
     /// The time of the previous poll. It starts at the maximum, because the clock may have been set back before the start.
@@ -92,8 +92,8 @@ async fn limit_due_time(mut incident: Incident<'_>) -> Result<(), ParkingError> 
     Ok(())
 }
 
-impl<'a, D: Deliver, P: Parking> Notifier<'a, D, P> {
-    pub fn new(worker: &'a BacklogWorker<D, P>) -> Self {
+impl<'a, D: Deliver> Notifier<'a, D> {
+    pub fn new(worker: &'a BacklogWorker<D>) -> Self {
         worker.work.telemetry.notifications.with_parked(|_| ());
         Self {
             worker,

@@ -78,11 +78,11 @@ pub struct Waiting<'a> {
 }
 
 /// The state that all deliveries of a worker share.
-pub struct Processor<D, P> {
+pub struct Processor<D> {
     /// The current destinations and routes.
     pub routing: LiveRouting<D>,
     /// The parking store.
-    pub parking: Arc<P>,
+    pub parking: Parking,
     /// The backlogs in the parking store.
     pub backlog: Arc<BacklogRuntime>,
     /// The bodies of large events.
@@ -97,11 +97,11 @@ pub struct Processor<D, P> {
     pub stop: CancellationToken,
 }
 
-impl<D: Deliver, P: Parking> Processor<D, P> {
+impl<D: Deliver> Processor<D> {
     /// Creates a processor without a payload store.
     pub fn new(
         routing: Routing<D>,
-        parking: Arc<P>,
+        parking: Parking,
         telemetry: Arc<Telemetry>,
         stop: CancellationToken,
         limits: &Limits,
@@ -113,7 +113,7 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
         Self {
             rates,
             routing: LiveRouting::new(routing),
-            backlog: BacklogRuntime::new(parking.backlog(), limits),
+            backlog: BacklogRuntime::new(Arc::clone(&parking), limits),
             parking,
             large: LargeBodies::default(),
             sent_batches: items::SentBatches::default(),
@@ -129,7 +129,7 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
             .await
     }
 
-    fn store(&self) -> StoreAccess<'_, P> {
+    fn store(&self) -> StoreAccess<'_> {
         StoreAccess {
             parking: &self.parking,
             backlog: &self.backlog.backlog,
@@ -139,7 +139,7 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
     }
 
     /// Returns the sender for events that a destination reshapes.
-    pub fn items(&self) -> ItemSender<'_, D, P> {
+    pub fn items(&self) -> ItemSender<'_, D> {
         ItemSender {
             routing: &self.routing,
             store: self.store(),
@@ -147,7 +147,7 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
         }
     }
 
-    pub(crate) fn backlog_worker(self: &Arc<Self>) -> BacklogWorker<D, P> {
+    pub(crate) fn backlog_worker(self: &Arc<Self>) -> BacklogWorker<D> {
         BacklogWorker {
             work: Arc::clone(self),
             runtime: Arc::clone(&self.backlog),

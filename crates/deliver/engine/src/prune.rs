@@ -7,9 +7,9 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use hookgate_backlog::ParkingError;
 use hookgate_backlog::parked::ParkedScope;
 use hookgate_backlog::view::ParkedView;
-use hookgate_backlog::{Parking, ParkingError};
 use hookgate_interfaces::processed::{Horizon, Processed};
 use hookgate_policy::broker::{Broker, BrokerError};
 use hookgate_policy::clock::wall_ms;
@@ -25,13 +25,13 @@ const PRUNE_INTERVAL: Duration = Duration::from_hours(1);
 const RETRY_DELAY: Duration = Duration::from_mins(1);
 
 /// The destinations whose tables are pruned, and the queues and parking store that determine how long rows must be kept.
-pub(crate) struct Pruner<'a, B, D, P> {
-    pub work: &'a Processor<D, P>,
+pub(crate) struct Pruner<'a, D> {
+    pub work: &'a Processor<D>,
     /// Each queue with its dead-letter queue.
-    pub queues: Vec<(&'a B, Option<&'a B>)>,
+    pub queues: Vec<(&'a dyn Broker, Option<&'a dyn Broker>)>,
 }
 
-impl<B: Broker, D: Deliver, P: Parking> Pruner<'_, B, D, P> {
+impl<D: Deliver> Pruner<'_, D> {
     pub async fn run(self) {
         run_periodically(|| self.run_once()).await;
     }
@@ -72,7 +72,7 @@ impl<B: Broker, D: Deliver, P: Parking> Pruner<'_, B, D, P> {
     }
 
     async fn parking_age(&self) -> Result<Duration, ParkingError> {
-        let parked = ParkedView::new(&*self.work.parking, ParkedScope::Everything);
+        let parked = ParkedView::new(&self.work.parking, ParkedScope::Everything);
         let mut oldest = parked.survey(|_| async {}).await?.oldest;
         let store = &self.work.backlog.backlog.store;
         let destinations_with_backlog: BTreeSet<_> = store
@@ -136,7 +136,9 @@ pub async fn tables(tables: &[Processed], seen: &Horizon) -> bool {
 }
 
 /// Returns the longest retention periods among the queues, and among their dead-letter queues.
-pub async fn retentions<B: Broker>(queues: &[(&B, Option<&B>)]) -> Result<Horizon, BrokerError> {
+pub async fn retentions(
+    queues: &[(&dyn Broker, Option<&dyn Broker>)],
+) -> Result<Horizon, BrokerError> {
     let mut longest_retentions = Horizon::ZERO;
     for (queue, dead_letters) in queues {
         longest_retentions.queue_retention = longest_retentions

@@ -22,7 +22,6 @@ use budget::{InFlightBudget, InFlightEvent};
 use deletion_delay::DeletionDelay;
 use futures_util::future::{BoxFuture, join_all};
 use heartbeats::Heartbeats;
-use hookgate_backlog::Parking;
 use hookgate_backlog::rate_reports::{ProcessGroup, ReportExchange};
 use hookgate_policy::broker::{Broker, Pulled, RETRY_DELAY, Receipt};
 use hookgate_policy::destination::Deliver;
@@ -51,7 +50,7 @@ const MAX_CONCURRENT_PULLS: usize = 8;
 const RESERVE_INTERVAL: Duration = Duration::from_millis(20);
 
 /// The tasks that receive and process messages.
-struct KeyTasks<B> {
+struct KeyTasks {
     /// The tasks that process leases. Each returns its ordering key.
     tasks: JoinSet<String>,
     /// For each key, a token that is cancelled when the key's latest task finishes. The key's next task waits for it.
@@ -59,11 +58,11 @@ struct KeyTasks<B> {
     /// The pulls in progress. Each returns the number of requested messages, the received messages and its start time.
     /// A pull for the reserve requests none of the budget.
     pulls: JoinSet<(usize, (Vec<Pulled>, Instant))>,
-    heartbeats: Arc<Heartbeats<B>>,
+    heartbeats: Arc<Heartbeats>,
     _heartbeat_timer: AbortOnDropHandle<()>,
 }
 
-impl<B: Broker> KeyTasks<B> {
+impl KeyTasks {
     fn start() -> Self {
         let heartbeats = Heartbeats::new();
         Self {
@@ -77,11 +76,11 @@ impl<B: Broker> KeyTasks<B> {
 }
 
 /// Receives messages from a broker and processes them concurrently, in order within each ordering key.
-pub struct Engine<B, D, P> {
-    broker: Arc<B>,
+pub struct Engine<D> {
+    broker: Arc<dyn Broker>,
     /// The dead-letter queue, if one is configured.
-    dead: Option<B>,
-    work: Arc<Processor<D, P>>,
+    dead: Option<Arc<dyn Broker>>,
+    work: Arc<Processor<D>>,
     limits: Limits,
     budget: Arc<InFlightBudget>,
     deletion_delay: DeletionDelay,
@@ -90,18 +89,18 @@ pub struct Engine<B, D, P> {
     grace_expired: CancellationToken,
 }
 
-impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
+impl<D: Deliver> Engine<D> {
     /// Creates an engine. If `dead` is given, the messages of that dead-letter queue are moved to the parking store.
     pub fn new(
-        broker: B,
-        dead: Option<B>,
-        work: Arc<Processor<D, P>>,
+        broker: Arc<dyn Broker>,
+        dead: Option<Arc<dyn Broker>>,
+        work: Arc<Processor<D>>,
         limits: Limits,
     ) -> Arc<Self> {
         let budget = InFlightBudget::new(&limits, Arc::clone(&work.telemetry));
         Arc::new(Self {
             deletion_delay: DeletionDelay::new(broker.max_deletion_delay(), limits.max_in_flight),
-            broker: Arc::new(broker),
+            broker,
             dead,
             receives: ReceiveLog::new(None, Arc::clone(&budget)),
             budget,
@@ -112,14 +111,19 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
     }
 
     /// Creates an engine for a separate queue of the same worker. It has in-flight limits of its own.
-    pub fn for_queue(&self, name: &str, broker: B, dead: Option<B>) -> Arc<Self> {
+    pub fn for_queue(
+        &self,
+        name: &str,
+        broker: Arc<dyn Broker>,
+        dead: Option<Arc<dyn Broker>>,
+    ) -> Arc<Self> {
         let budget = InFlightBudget::new(&self.limits, Arc::clone(&self.work.telemetry));
         Arc::new(Self {
             deletion_delay: DeletionDelay::new(
                 broker.max_deletion_delay(),
                 self.limits.max_in_flight,
             ),
-            broker: Arc::new(broker),
+            broker,
             dead,
             receives: ReceiveLog::new(Some(name.to_owned()), Arc::clone(&budget)),
             budget,
@@ -135,7 +139,7 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
         let pruner = Pruner {
             work: &self.work,
             queues: engines
-                .map(|engine| (&*engine.broker, engine.dead.as_ref()))
+                .map(|engine| (&*engine.broker, engine.dead.as_deref()))
                 .collect(),
         };
         pruner.run().await;
@@ -238,7 +242,7 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
         );
     }
 
-    async fn pull_loop(self: &Arc<Self>, keys: &mut KeyTasks<B>) {
+    async fn pull_loop(self: &Arc<Self>, keys: &mut KeyTasks) {
         let mut allowed_pulls = 1;
         let mut requested_count = 0;
         let mut reserve_at = Instant::now();
@@ -299,12 +303,7 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
     }
 
     /// Groups received messages by ordering key and spawns a task for each key.
-    fn spawn_key_tasks(
-        self: &Arc<Self>,
-        pulled: Vec<Pulled>,
-        since: Instant,
-        keys: &mut KeyTasks<B>,
-    ) {
+    fn spawn_key_tasks(self: &Arc<Self>, pulled: Vec<Pulled>, since: Instant, keys: &mut KeyTasks) {
         if !pulled.is_empty() {
             failpoint::here(failpoint::AFTER_RECEIVE);
         }
@@ -346,7 +345,7 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
     }
 
     /// Processes a lease's events in order. Stops at the first event that is not acknowledged.
-    async fn process_in_order(&self, events: Vec<InFlightEvent>, lease: &Arc<Lease<B>>) {
+    async fn process_in_order(&self, events: Vec<InFlightEvent>, lease: &Arc<Lease>) {
         let is_key_busy = events.len() > 1;
         let mut pending = PendingMessages {
             count: events.len(),

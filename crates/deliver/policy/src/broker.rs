@@ -1,8 +1,9 @@
 //! The interface to the queue: receive, extend, release and delete messages. The implementation uses the SQS protocol,
 //! which both Amazon SQS and the gateway's embedded queue support.
 
-use std::future::Future;
 use std::time::Duration;
+
+use async_trait::async_trait;
 
 use crate::event::Event;
 
@@ -50,10 +51,11 @@ pub struct Pulled {
 ///
 /// A broker does not extend the visibility of in-flight messages or buffer waiting messages; the engine does both. A
 /// broker never moves a message to the dead-letter queue; the queue's redrive policy does.
+#[async_trait]
 pub trait Broker: Send + Sync + 'static {
     /// Waits for up to `max` messages and returns them in order. The messages are invisible to other consumers for the
     /// configured visibility timeout. If another pull is in progress, this method may return without waiting.
-    fn pull(&self, max: usize) -> impl Future<Output = Result<Vec<Pulled>, BrokerError>> + Send;
+    async fn pull(&self, max: usize) -> Result<Vec<Pulled>, BrokerError>;
 
     /// Returns the highest number of messages that one pull can return.
     fn max_batch_size(&self) -> usize {
@@ -71,30 +73,26 @@ pub trait Broker: Send + Sync + 'static {
     }
 
     /// Like [`Self::pull`], but does not wait, and returns no messages of these tenants.
-    fn pull_except(
+    async fn pull_except(
         &self,
         _max: usize,
         _tenants: &[String],
-    ) -> impl Future<Output = Result<Vec<Pulled>, BrokerError>> + Send {
-        async { Ok(Vec::new()) }
+    ) -> Result<Vec<Pulled>, BrokerError> {
+        Ok(Vec::new())
     }
 
     /// Sets a message's visibility timeout to `hidden`, counted from now. Zero releases the message to the queue.
-    fn hide(
-        &self,
-        receipt: &str,
-        hidden: Duration,
-    ) -> impl Future<Output = Result<(), BrokerError>> + Send;
+    async fn hide(&self, receipt: &str, hidden: Duration) -> Result<(), BrokerError>;
 
     /// Returns the number of receives after which the queue moves a message to its dead-letter queue, or `None` if the
     /// number is unknown.
-    fn max_receives(&self) -> impl Future<Output = Option<u64>> + Send {
-        async { None }
+    async fn max_receives(&self) -> Option<u64> {
+        None
     }
 
     /// Asks the queue for its retention period. Returns zero if the queue reports none.
-    fn query_retention(&self) -> impl Future<Output = Result<Duration, BrokerError>> + Send {
-        async { Ok(Duration::ZERO) }
+    async fn query_retention(&self) -> Result<Duration, BrokerError> {
+        Ok(Duration::ZERO)
     }
 
     /// Makes pulls in progress return promptly, if the queue can do that, and returns whether it can. The engine calls
@@ -104,5 +102,5 @@ pub trait Broker: Send + Sync + 'static {
     }
 
     /// Deletes a message from the queue, which acknowledges it.
-    fn delete(&self, receipt: &str) -> impl Future<Output = Result<(), BrokerError>> + Send;
+    async fn delete(&self, receipt: &str) -> Result<(), BrokerError>;
 }

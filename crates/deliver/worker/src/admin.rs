@@ -124,12 +124,12 @@ pub(crate) fn list_destinations<D>(destinations: &Destinations<D>) -> Vec<Listed
 }
 
 /// The admin endpoints of a worker or an outbox relay.
-pub(crate) struct AdminRoutes<'a, P> {
+pub(crate) struct AdminRoutes<'a> {
     pub stop: &'a CancellationToken,
     pub telemetry: &'a Telemetry,
     pub destinations: Vec<ListedDestination<'a>>,
     /// A relay has no parking store.
-    pub parking: Option<&'a P>,
+    pub parking: Option<&'a Parking>,
     pub backlog: Option<&'a BacklogRuntime>,
     pub kept: Option<Arc<KeptBodies>>,
     pub rules: Option<TenantRules>,
@@ -137,9 +137,9 @@ pub(crate) struct AdminRoutes<'a, P> {
     pub source: &'static str,
 }
 
-impl<'a, P: Parking> AdminRoutes<'a, P> {
+impl<'a> AdminRoutes<'a> {
     /// Returns the endpoints of a worker. `routing` is its current routing.
-    pub fn new<D: Deliver>(work: &'a Processor<D, P>, routing: &'a Routing<D>) -> Self {
+    pub fn new<D: Deliver>(work: &'a Processor<D>, routing: &'a Routing<D>) -> Self {
         let destinations = routing.iter().map(|(name, active)| ListedDestination {
             name,
             breaker: &active.destination.breaker,
@@ -316,7 +316,7 @@ fn authorize(access: &AdminAccess, head: &Parts) -> Result<bool, AccessDenied> {
 }
 
 async fn run_parked_command(
-    parking: &impl Parking,
+    parking: &Parking,
     related: &RelatedStores,
     path: &str,
     body: &[u8],
@@ -328,7 +328,9 @@ async fn run_parked_command(
             let scope = scope_of(destination.as_deref());
             json_response(Box::pin(command.page_in(parking, scope, unit, related, wall_ms())).await)
         }
-        "/parked/audit" => json_response(parking.audit(serde_json::from_slice(body)?).await),
+        "/parked/audit" => {
+            json_response(parking.audit_records(serde_json::from_slice(body)?).await)
+        }
         _ => not_found(),
     })
 }

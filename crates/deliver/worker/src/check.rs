@@ -9,6 +9,7 @@ use hookgate_destinations::ConfiguredDestination;
 use hookgate_engine::prune;
 use hookgate_interfaces::processed::Horizon;
 use hookgate_parking::any::{AnyParking, ParkingSettings};
+use hookgate_policy::broker::Broker;
 use hookgate_policy::destination::Deliver as _;
 
 use crate::assembly::parking_format::MIGRATION_MESSAGE;
@@ -64,7 +65,7 @@ impl WorkerPlan {
         }
         let clients: Vec<_> = clients
             .iter()
-            .map(|(queue, dead)| (queue, dead.as_ref()))
+            .map(|(queue, dead)| (queue as &dyn Broker, dead.as_ref().map(|dead| dead as _)))
             .collect();
         // An unreachable queue has already been reported.
         let retentions = if self

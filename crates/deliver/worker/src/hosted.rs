@@ -189,7 +189,7 @@ impl WorkerInstance {
 
     /// Returns the parking store if it is a file.
     pub fn parking_file(&self) -> Option<&FileParking> {
-        match &*self.work.parking {
+        match &*self.store {
             AnyParking::File(file) => Some(file),
             AnyParking::Table(_) | AnyParking::Database(_) => None,
         }

@@ -6,7 +6,6 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use hookgate_config::problem::{KeyPath, Problem, Problems};
 use hookgate_config::watch::WatchedFiles;
 use hookgate_engine::pending_reload::PendingReload;
-use hookgate_parking::any::AnyParking;
 use hookgate_policy::log_target;
 use hookgate_process::admin::AdminAccess;
 use tokio::signal::unix::Signal;
@@ -158,7 +157,7 @@ pub async fn run(
         let process = Arc::clone(&admin_process);
         async move {
             let relay = process.relay();
-            let routes = AdminRoutes::<AnyParking> {
+            let routes = AdminRoutes {
                 stop: &process.stop,
                 telemetry: &relay.telemetry,
                 destinations: admin::list_destinations(&relay.destinations),

@@ -15,7 +15,6 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use hookgate_backlog::Parking;
 use hookgate_engine::processing::Processor;
 use hookgate_history::{HistoryError, Recorder, Renewal, Replay, StoreThread};
 use hookgate_policy::clock::wall_ms;
@@ -55,8 +54,8 @@ struct RunningJob {
 }
 
 /// The jobs of one worker.
-struct Scheduler<D, P> {
-    work: Arc<Processor<D, P>>,
+struct Scheduler<D> {
+    work: Arc<Processor<D>>,
     history: Recorder,
     /// Started when the history is first on.
     store: Option<StoreThread>,
@@ -70,11 +69,7 @@ struct Scheduler<D, P> {
 }
 
 /// Runs jobs until the worker stops. Attempts in progress then have the time `drain` to finish.
-pub(crate) async fn run<D: Deliver, P: Parking>(
-    work: Arc<Processor<D, P>>,
-    history: Recorder,
-    drain: Duration,
-) {
+pub(crate) async fn run<D: Deliver>(work: Arc<Processor<D>>, history: Recorder, drain: Duration) {
     let mut scheduler = Scheduler {
         work: Arc::clone(&work),
         history,
@@ -91,7 +86,7 @@ pub(crate) async fn run<D: Deliver, P: Parking>(
     .await;
 }
 
-async fn run_job<D: Deliver, P: Parking>(mut job: Job<D, P>) -> EarlierFailures {
+async fn run_job<D: Deliver>(mut job: Job<D>) -> EarlierFailures {
     let replay = job.replay.id;
     let request = &job.replay.request;
     tracing::info!(
@@ -113,7 +108,7 @@ async fn run_job<D: Deliver, P: Parking>(mut job: Job<D, P>) -> EarlierFailures 
     job.failures
 }
 
-impl<D: Deliver, P: Parking> Scheduler<D, P> {
+impl<D: Deliver> Scheduler<D> {
     async fn poll(&mut self) {
         // A paused destination must not be called before its pause has been read.
         self.work.backlog.loaded.cancelled().await;

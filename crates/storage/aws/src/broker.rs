@@ -8,6 +8,7 @@ use std::collections::HashMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use async_trait::async_trait;
 use aws_config::SdkConfig;
 use aws_config::retry::RetryConfig;
 use aws_sdk_sqs::Client;
@@ -331,6 +332,7 @@ fn read(message: SqsMessage) -> Option<Pulled> {
     })
 }
 
+#[async_trait]
 impl Broker for Sqs {
     async fn pull(&self, max: usize) -> Result<Vec<Pulled>, BrokerError> {
         let long_poll = self.long_poll.try_acquire();

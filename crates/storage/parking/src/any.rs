@@ -3,9 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use hookgate_backlog::ParkingError;
-use hookgate_backlog::built_in::BuiltInStore;
-use hookgate_backlog::store::BacklogStore;
+use hookgate_backlog::{Parking, ParkingError};
 use hookgate_net::proxy::Proxy;
 use hookgate_postgres_client::DatabaseSettings;
 
@@ -102,25 +100,11 @@ impl AnyParking {
     }
 
     /// Returns the same store through the backlog's interface.
-    pub fn backlog_store(&self) -> Arc<dyn BacklogStore> {
+    pub fn backlog_store(&self) -> Parking {
         match self {
             Self::File(store) => Arc::new(store.clone()),
             Self::Table(store) => Arc::new(DynamoParking::clone(store)),
             Self::Database(store) => Arc::new(PostgresParking::clone(store)),
         }
-    }
-}
-
-impl BuiltInStore for AnyParking {
-    fn as_store(&self) -> &dyn BacklogStore {
-        match self {
-            Self::File(store) => store,
-            Self::Table(store) => &**store,
-            Self::Database(store) => &**store,
-        }
-    }
-
-    fn to_shared(&self) -> Arc<dyn BacklogStore> {
-        self.backlog_store()
     }
 }

@@ -1,10 +1,12 @@
 //! Contract tests that run against every parking store: file, DynamoDB, PostgreSQL and that of the simulation.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use hookgate_backlog::command::{Command, CommandKind, Report};
 use hookgate_backlog::testing::{
-    NOON, amount, command, fill, follow, ids, park_for_all, rejection, run_command, try_hold,
+    NOON, amount, command, fill, follow, ids, park_for_all, rejection, run_command, shared,
+    try_hold,
 };
 use hookgate_backlog::{Key, KeyState, LEASE_DURATION, ParkedTotals, Parking, ParkingError};
 use hookgate_interfaces::reserved::ReservedKey;
@@ -40,26 +42,26 @@ macro_rules! everywhere {
             $(#[tokio::test]
             async fn $name() {
                 let (_directory, parking) = super::file_store();
-                super::$name(&parking).await;
+                super::$name(&super::shared(&parking)).await;
             })*
         }
         mod in_memory {
             $(#[tokio::test]
             async fn $name() {
-                super::$name(&hookgate_backlog::testing::memory::MemoryParking::default()).await;
+                super::$name(&super::shared(&hookgate_backlog::testing::memory::MemoryParking::default())).await;
             })*
         }
         mod in_a_table {
             $(#[tokio::test]
             async fn $name() {
                 let table = super::table::Table::new().await;
-                super::$name(&table.parking()).await;
+                super::$name(&super::shared(&table.parking())).await;
             })*
         }
         mod in_a_database {
             $(#[tokio::test]
             async fn $name() {
-                super::$name(&super::PostgresParking::new(super::database().await)).await;
+                super::$name(&super::shared(&super::PostgresParking::new(super::database().await))).await;
             })*
         }
     };
@@ -80,11 +82,11 @@ everywhere! {
     progress_is_stored_until_the_event_is_acknowledged
 }
 
-async fn key(parking: &impl Parking, group: &str) -> Option<Key> {
-    parking.key(group).await.unwrap()
+async fn key(parking: &Parking, group: &str) -> Option<Key> {
+    parking.parked_keys().key(group).await.unwrap()
 }
 
-async fn later_events_of_a_parked_key_follow_it_once_and_in_order(parking: &impl Parking) {
+async fn later_events_of_a_parked_key_follow_it_once_and_in_order(parking: &Parking) {
     park_for_all(parking, sample("a", "a1", 2)).await;
     for _ in 0..2 {
         follow(parking, sample("a", "a3", 10)).await;
@@ -99,7 +101,7 @@ async fn later_events_of_a_parked_key_follow_it_once_and_in_order(parking: &impl
 }
 
 /// Sequence numbers repeat after the queue has been recreated.
-async fn another_event_with_the_same_sequence_is_kept_too(parking: &impl Parking) {
+async fn another_event_with_the_same_sequence_is_kept_too(parking: &Parking) {
     fill(parking, "a", 1).await;
     let second = sample("a", "second", 0);
     let third = sample("a", "third", 0);
@@ -111,7 +113,7 @@ async fn another_event_with_the_same_sequence_is_kept_too(parking: &impl Parking
     assert_eq!(amount(parking).await.events, 3);
 }
 
-async fn a_redelivered_dead_letter_does_not_stop_a_retry(parking: &impl Parking) {
+async fn a_redelivered_dead_letter_does_not_stop_a_retry(parking: &Parking) {
     fill(parking, "a", 1).await;
     run_command(parking, CommandKind::Retry, Some("a")).await;
     fill(parking, "a", 1).await;
@@ -119,12 +121,18 @@ async fn a_redelivered_dead_letter_does_not_stop_a_retry(parking: &impl Parking)
     assert_eq!((key.state, key.events), (KeyState::Retry, 1));
 }
 
-async fn progress_is_stored_until_the_event_is_acknowledged(parking: &impl Parking) {
+async fn progress_is_stored_until_the_event_is_acknowledged(parking: &Parking) {
     let done_destinations = ["first".to_owned()];
-    parking.progress("e1", &done_destinations).await.unwrap();
-    assert_eq!(parking.done("e1").await.unwrap(), done_destinations);
-    parking.forget("e1").await.unwrap();
-    assert!(parking.done("e1").await.unwrap().is_empty());
+    parking
+        .write_progress("e1", &done_destinations)
+        .await
+        .unwrap();
+    assert_eq!(
+        parking.read_progress("e1").await.unwrap(),
+        done_destinations
+    );
+    parking.delete_progress("e1").await.unwrap();
+    assert!(parking.read_progress("e1").await.unwrap().is_empty());
 }
 
 #[tokio::test]
@@ -132,7 +140,7 @@ async fn a_key_is_parked_only_once_a_synchronous_standby_has_it() {
     let standby_settings = "synchronous_commit = off\nsynchronous_standby_names = '*'";
     let server = hookgate_backends::postgres::Postgres::start(standby_settings, &[]).unwrap();
     let (sql, settings) = hookgate_postgres_client::testing::migrated_at(&server).await;
-    let parking = PostgresParking::new(settings);
+    let parking = shared(&PostgresParking::new(settings));
     let mut park_future = Box::pin(try_hold(
         &parking,
         sample("a", "a1", 1),

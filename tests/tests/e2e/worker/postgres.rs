@@ -8,7 +8,7 @@ mod merge;
 mod relay;
 
 use hookgate_backends::postgres::Sql;
-use hookgate_backlog::testing::{rejection, try_hold};
+use hookgate_backlog::testing::{rejection, shared, try_hold};
 use hookgate_parking::postgres::PostgresParking;
 use hookgate_policy::clock::wall_ms;
 use hookgate_policy::testing::sample;
@@ -239,7 +239,7 @@ async fn old_rows_are_pruned_unless_their_events_could_be_redelivered() {
         .await;
     let settings = DatabaseSettings::from_url(&shop.sql.url).unwrap();
     let ten_days_ago = wall_ms() - 10 * 24 * 3_600_000;
-    let parking = PostgresParking::new(settings);
+    let parking = shared(&PostgresParking::new(settings));
     let park = try_hold(
         &parking,
         sample("a", "a0", 0),

@@ -5,6 +5,7 @@ use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
+use async_trait::async_trait;
 use hookgate_embedded::Embedded;
 use hookgate_engine::limits::Limits;
 use hookgate_interfaces::queue::consume::{
@@ -111,6 +112,7 @@ fn to_pulled(ReceivedMessage { handle, stored, .. }: ReceivedMessage) -> Pulled 
     }
 }
 
+#[async_trait]
 impl Broker for LocalBroker {
     async fn pull(&self, max: usize) -> Result<Vec<Pulled>, BrokerError> {
         let waiting = self.waiting.try_acquire();

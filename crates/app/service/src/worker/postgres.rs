@@ -21,7 +21,7 @@ pub(super) async fn run(worker: &WorkerInstance, settings: &WorkerDatabaseQueue)
     let queue = Arc::new(settings.open().following(Parking(parking.clone())));
     let broker = |id| PostgresBroker::new(Arc::clone(&queue), id, worker.limits().visibility);
     tokio::select! {
-        () = worker.run(broker(QueueId::Events), Some(broker(QueueId::Dead))) => {}
+        () = worker.run(Arc::new(broker(QueueId::Events)), Some(Arc::new(broker(QueueId::Dead)))) => {}
         () = record_queue(&queue, &parking) => {}
     }
 }

@@ -76,7 +76,7 @@ impl<'a> Removals<'a> {
 
     /// Records the events, after their change has been applied. The change may also have `removed` copies that were parked
     /// or handed over after the events were read.
-    pub async fn record(&mut self, parking: &impl Parking, mut removed: RemovedEntries) {
+    pub async fn record(&mut self, parking: &Parking, mut removed: RemovedEntries) {
         let known_copy_ids: HashSet<_> = self.events.iter().map(copy_id).collect();
         removed.retain(|copy| !known_copy_ids.contains(&copy_id(copy)));
         for (destination, event) in &removed {

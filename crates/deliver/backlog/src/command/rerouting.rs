@@ -11,10 +11,10 @@ use tokio::task::spawn_blocking;
 
 use super::CONCURRENT_READS;
 use super::report::{Rerouting, Row};
+use crate::ParkingError;
 use crate::cursor::EntryCursor;
 use crate::record::{BacklogState, KeyRecord, PlacedEntry, destination_of};
 use crate::view::ParkedView;
-use crate::{Parking, ParkingError};
 
 /// The maximum number of events that are examined for one key and destination.
 const MAX_EXAMINED_EVENTS: u64 = 1000;
@@ -57,14 +57,14 @@ pub type TenantRules = Arc<dyn Fn(&str) -> Option<Arc<dyn RetryRules>> + Send + 
 
 /// `skipped` is the position of the event that the command itself removes.
 async fn examine_key(
-    view: &ParkedView<'_, impl Parking>,
+    view: &ParkedView<'_>,
     key: &str,
     skipped: Option<&str>,
     rules: &dyn RetryRules,
 ) -> Result<Rerouting, ParkingError> {
     let parts = view.parts(key).await?;
     let mut rerouting = Rerouting::default();
-    let store = view.parking.backlog();
+    let store = Arc::clone(view.parking);
     for record in parts.records.into_iter().filter(|it| rules.may_reroute(it)) {
         let record = &KeyRecord {
             state: BacklogState::Retry,
@@ -91,7 +91,7 @@ async fn examine_key(
 
 /// Sets [`Row::rerouting`] in the rows whose keys are affected.
 pub(super) async fn examine(
-    view: &ParkedView<'_, impl Parking>,
+    view: &ParkedView<'_>,
     rows: &mut [Row],
     is_skip: bool,
     tenant_rules: &TenantRules,

@@ -1,6 +1,7 @@
 //! Drops some of the events of a source, wherever the parking store has them.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use hookgate_policy::event::Event;
 
@@ -14,14 +15,14 @@ use crate::view::ParkedView;
 use crate::{Backlog, EVENTS_PAGE_SIZE, KeyState, Parking, ParkingError};
 
 /// The removal of selected events. The other events of their keys keep their order.
-struct Selection<'a, P, F> {
+struct Selection<'a, F> {
     command: &'a Command,
-    parking: &'a P,
+    parking: &'a Parking,
     related: &'a RelatedStores,
     is_selected: F,
 }
 
-impl<P: Parking, F: Fn(&Event) -> bool> Selection<'_, P, F> {
+impl<F: Fn(&Event) -> bool> Selection<'_, F> {
     async fn drop_waiting(&self, mut key: KeyBacklog) -> Result<(), ParkingError> {
         let destination = key.id().destination.clone();
         let mut start_position = String::new();
@@ -100,7 +101,7 @@ impl Command {
     /// Runs a `drop` on only the selected events of `tenant`, whether they are parked or wait in a backlog.
     pub async fn drop_selected(
         &self,
-        parking: &impl Parking,
+        parking: &Parking,
         related: &RelatedStores,
         tenant: &str,
         is_selected: impl Fn(&Event) -> bool,
@@ -113,7 +114,7 @@ impl Command {
             is_selected,
         };
         // The waiting keys are first, because one may be parked meanwhile.
-        let backlog = Backlog::new(parking.backlog());
+        let backlog = Backlog::new(Arc::clone(parking));
         for id in waiting_keys(&*backlog.store, tenant).await? {
             let key = backlog.open(&id.key, &id.destination).await?;
             if key.record().is_some_and(|it| it.route.tenant == tenant) {

@@ -35,17 +35,17 @@ struct FailedItem {
 
 impl FailedItem {
     async fn read(
-        parking: &impl Parking,
+        parking: &Parking,
         event: Event,
         destination: String,
         position: ItemPosition,
     ) -> Result<Self, ParkingError> {
         let idempotency_key = event.idempotency_key();
         let sent_items = parking
-            .done(&ReservedKey::SentItems(None, &destination, idempotency_key).encode())
+            .read_progress(&ReservedKey::SentItems(None, &destination, idempotency_key).encode())
             .await?;
         let mut marks = parking
-            .done(&ReservedKey::SkippedItems(&destination, idempotency_key).encode())
+            .read_progress(&ReservedKey::SkippedItems(&destination, idempotency_key).encode())
             .await?;
         let exact_mark = position.mark_in(&sent_items);
         let is_already_skipped = match exact_mark {
@@ -80,10 +80,7 @@ pub(super) struct ItemSkip {
 
 impl ItemSkip {
     /// Returns `None` if no item of the key's first event has failed.
-    async fn read(
-        view: &ParkedView<'_, impl Parking>,
-        row: &Row,
-    ) -> Result<Option<Self>, ParkingError> {
+    async fn read(view: &ParkedView<'_>, row: &Row) -> Result<Option<Self>, ParkingError> {
         let mut plan = Self {
             key: row.key.clone(),
             ..Self::default()
@@ -146,7 +143,7 @@ impl ItemSkip {
 
 /// Returns the plans for the selected keys that have a failed item, and spares the keys in which nothing is left to skip.
 pub(super) async fn plan_skips(
-    view: &ParkedView<'_, impl Parking>,
+    view: &ParkedView<'_>,
     report: &mut Report,
 ) -> Result<Vec<ItemSkip>, ParkingError> {
     let mut plans = Vec::new();
@@ -167,7 +164,7 @@ pub(super) async fn plan_skips(
 pub(super) async fn apply(
     command: &Command,
     plans: &[ItemSkip],
-    view: &ParkedView<'_, impl Parking>,
+    view: &ParkedView<'_>,
     related: &RelatedStores,
     now: u64,
 ) -> Result<(), ParkingError> {
@@ -198,7 +195,7 @@ pub(super) async fn apply(
         for item in &plan.items {
             let key =
                 ReservedKey::SkippedItems(&item.destination, item.event.idempotency_key()).encode();
-            view.parking.progress(&key, &item.marks).await?;
+            view.parking.write_progress(&key, &item.marks).await?;
             let detail = format!("for a retry without {}, {reason}", item.position);
             related
                 .history

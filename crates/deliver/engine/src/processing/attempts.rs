@@ -5,7 +5,6 @@ mod single;
 use std::sync::Arc;
 use std::time::Duration;
 
-use hookgate_backlog::Parking;
 use hookgate_backlog::record::FailureHistory;
 use hookgate_interfaces::failure::Failure;
 use hookgate_message::{Message, Received, tenant_version};
@@ -84,8 +83,8 @@ enum SeriesEnd {
 const CANCELLED: SeriesEnd = SeriesEnd::Undelivered(Undelivered::Cancelled);
 
 /// The attempts to deliver one event to one version of a destination.
-struct AttemptSeries<'a, D, P> {
-    work: &'a Processor<D, P>,
+struct AttemptSeries<'a, D> {
+    work: &'a Processor<D>,
     name: &'a str,
     /// The version of the routing that selected the destination.
     version: u64,
@@ -110,9 +109,9 @@ struct AttemptSeries<'a, D, P> {
 
 impl Selection<'_> {
     /// Attempts delivery to the destination until it succeeds, fails permanently or is cancelled.
-    pub(super) async fn deliver<D: Deliver, P: Parking>(
+    pub(super) async fn deliver<D: Deliver>(
         self,
-        work: &Processor<D, P>,
+        work: &Processor<D>,
         event: &Received<'_>,
         origin: Origin,
         lease: &impl WorkLease,
@@ -131,9 +130,9 @@ impl Selection<'_> {
         }
     }
 
-    async fn run_series<D: Deliver, P: Parking>(
+    async fn run_series<D: Deliver>(
         self,
-        work: &Processor<D, P>,
+        work: &Processor<D>,
         active: &ActiveDestination<D>,
         event: &Received<'_>,
         origin: Origin,
@@ -209,7 +208,7 @@ pub(super) fn removal_message(name: &str, error: &str) -> String {
     )
 }
 
-impl<D: Deliver, P: Parking> AttemptSeries<'_, D, P> {
+impl<D: Deliver> AttemptSeries<'_, D> {
     /// Waits for `work`, unless the series ends first.
     async fn wait_for<T>(
         &self,

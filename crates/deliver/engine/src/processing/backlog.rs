@@ -177,12 +177,12 @@ impl Drop for AbortTasks<'_> {
 }
 
 /// A worker, as the tasks of its backlog share it.
-pub(crate) struct BacklogWorker<D, P> {
-    pub work: Arc<super::Processor<D, P>>,
+pub(crate) struct BacklogWorker<D> {
+    pub work: Arc<super::Processor<D>>,
     pub runtime: Arc<BacklogRuntime>,
 }
 
-impl<D, P> Clone for BacklogWorker<D, P> {
+impl<D> Clone for BacklogWorker<D> {
     fn clone(&self) -> Self {
         Self {
             work: Arc::clone(&self.work),

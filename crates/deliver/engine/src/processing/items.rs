@@ -10,8 +10,8 @@ use std::collections::HashSet;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use data_encoding::BASE64;
+use hookgate_backlog::ParkingError;
 use hookgate_backlog::items::{finished_digest, log_deletion};
-use hookgate_backlog::{Parking, ParkingError};
 use hookgate_interfaces::history::{Step, StepKind};
 use hookgate_interfaces::reserved::ReservedKey;
 use hookgate_message::Received;
@@ -149,13 +149,13 @@ impl BatchState {
 }
 
 /// Sends batches, and keeps their progress records.
-pub struct ItemSender<'a, D, P> {
+pub struct ItemSender<'a, D> {
     pub(super) routing: &'a LiveRouting<D>,
-    pub(super) store: StoreAccess<'a, P>,
+    pub(super) store: StoreAccess<'a>,
     pub(super) sent_batches: &'a SentBatches,
 }
 
-impl<D: Deliver, P: Parking> ItemSender<'_, D, P> {
+impl<D: Deliver> ItemSender<'_, D> {
     async fn batch_state(
         &self,
         batch: &ItemBatch<'_, D>,
@@ -170,12 +170,12 @@ impl<D: Deliver, P: Parking> ItemSender<'_, D, P> {
             return Ok(state);
         }
         let key = ReservedKey::SentItems(batch.replay, batch.name, &event.effect()).encode();
-        let read_progress = || self.store.parking.done(&key);
+        let read_progress = || self.store.parking.read_progress(&key);
         state.progress = Box::pin(self.store.retry(event.group, lease, read_progress)).await?;
         state.key = Some(key);
         if batch.replay.is_none() {
             let key = ReservedKey::SkippedItems(batch.name, &event.effect()).encode();
-            let read_progress = || self.store.parking.done(&key);
+            let read_progress = || self.store.parking.read_progress(&key);
             state.skipped = Box::pin(self.store.retry(event.group, lease, read_progress)).await?;
         }
         Ok(state)

@@ -6,7 +6,6 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use hookgate_backlog::Parking;
 use hookgate_backlog::held::has_been_held;
 use hookgate_backlog::key::AddReason;
 use hookgate_backlog::store::KeyLookup;
@@ -22,13 +21,13 @@ use super::{Processor, WorkError, WorkLease, WorkOutcome, owed};
 use crate::routing::tenant::TenantMode;
 
 /// The steps that take one event from the queue to its destinations.
-pub(crate) struct EventPipeline<'a, D, P, H> {
-    pub work: &'a Arc<Processor<D, P>>,
+pub(crate) struct EventPipeline<'a, D, H> {
+    pub work: &'a Arc<Processor<D>>,
     pub event: &'a Event,
     pub lease: &'a Arc<H>,
 }
 
-impl<D: Deliver, P: Parking, H: WorkLease + Send + 'static> EventPipeline<'_, D, P, H> {
+impl<D: Deliver, H: WorkLease + Send + 'static> EventPipeline<'_, D, H> {
     /// Delivers or stores the event, after which its message may be acknowledged. If the queue will not deliver the message
     /// again, the event is stored without an attempt.
     pub async fn run(
@@ -157,8 +156,8 @@ impl<D: Deliver, P: Parking, H: WorkLease + Send + 'static> EventPipeline<'_, D,
 
 /// Updates the parking store after an attempt to delete the event's message. The event's progress record is kept
 /// only while the message may still be redelivered.
-pub(crate) async fn record_acknowledgement<D: Deliver, P: Parking>(
-    work: &Processor<D, P>,
+pub(crate) async fn record_acknowledgement<D: Deliver>(
+    work: &Processor<D>,
     event: &Event,
     outcome: WorkOutcome,
     is_deleted: bool,
@@ -168,7 +167,7 @@ pub(crate) async fn record_acknowledgement<D: Deliver, P: Parking>(
     }
     let key = event.idempotency_key();
     let result = if !is_deleted {
-        work.parking.progress(key, &outcome.at).await
+        work.parking.write_progress(key, &outcome.at).await
     } else if outcome.is_noted {
         work.store().write_progress(key, &[]).await
     } else {

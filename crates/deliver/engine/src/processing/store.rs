@@ -20,14 +20,14 @@ use crate::telemetry::Telemetry;
 /// The delay before retrying a failed call.
 const RETRY_DELAY: Duration = Duration::from_secs(10);
 
-pub(super) struct StoreAccess<'a, P> {
-    pub parking: &'a P,
+pub(super) struct StoreAccess<'a> {
+    pub parking: &'a Parking,
     pub backlog: &'a Backlog,
     pub large: &'a LargeBodies,
     pub telemetry: &'a Telemetry,
 }
 
-impl<P: Parking> StoreAccess<'_, P> {
+impl StoreAccess<'_> {
     /// Retries a call to the parking store until it succeeds, the worker stops or the lease is lost.
     pub async fn retry<T, F>(
         &self,

@@ -42,7 +42,7 @@ pub(crate) fn destination<D>(call: D) -> Destination<D> {
     Destination { call, breaker }
 }
 
-pub(crate) type TestProcessor = Processor<Recorder, FileParking>;
+pub(crate) type TestProcessor = Processor<Recorder>;
 
 /// Returns a routing that sends all events to the destination `app`.
 pub(crate) fn routing(declaration: Declaration) -> Arc<Routing<Recorder>> {

@@ -14,7 +14,7 @@ use hookgate_backlog::store::KeyLookup;
 use hookgate_backlog::view::ParkedView;
 use hookgate_backlog::{Parking, ParkingError};
 use hookgate_message::Received;
-use hookgate_policy::broker::{Broker, Pulled, RETRY_DELAY};
+use hookgate_policy::broker::{Pulled, RETRY_DELAY};
 use hookgate_policy::destination::Deliver;
 use hookgate_policy::event::Event;
 use hookgate_policy::failure_record::FailureRecord;
@@ -36,7 +36,7 @@ const MIN_RECEIVES_TO_PARK: u32 = 5;
 /// The maximum number of keys for which the position of the latest dead letter is cached.
 const MAX_CACHED_POSITIONS: usize = 1_000;
 
-impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
+impl<D: Deliver> Engine<D> {
     /// Returns whether this is the message's last receive before it would move to the dead-letter queue.
     pub(super) async fn is_last_receive(&self, event: &Event) -> bool {
         event.receives >= MIN_RECEIVES_TO_PARK
@@ -156,7 +156,7 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
             .and_then(|it| backlog.guarded_position(it, event))
         {
             Some(position) => position,
-            None => find_position(&*self.work.parking, &id.destination, event, after).await?,
+            None => find_position(&self.work.parking, &id.destination, event, after).await?,
         };
         new.is_guarded = new.position.starts_with(guard::POSITION_PREFIX);
         new.entry.event.sequence.clone_from(&new.position);
@@ -177,8 +177,8 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
 
 /// Parks a dead letter for each of its destinations that is not in `done`, and sets its `sequence` to the lowest of its
 /// positions. `owed` replaces the routes unless it is empty. Returns the new `done`, or `None` if the event has no route.
-async fn park_at_destinations<D: Deliver, P: Parking>(
-    backlog: &BacklogWorker<D, P>,
+async fn park_at_destinations<D: Deliver>(
+    backlog: &BacklogWorker<D>,
     event: &mut Event,
     after: Option<String>,
     failed: &FailureRecord,
@@ -218,7 +218,7 @@ async fn park_at_destinations<D: Deliver, P: Parking>(
             AddReason::Failed(failed.clone()),
         );
         if !new_entry.is_guarded {
-            new_entry.position = find_position(&*work.parking, name, event, after.clone()).await?;
+            new_entry.position = find_position(&work.parking, name, event, after.clone()).await?;
             new_entry
                 .entry
                 .event
@@ -245,7 +245,7 @@ async fn park_at_destinations<D: Deliver, P: Parking>(
 /// letters. The position is therefore `A.B`, where `A` is the sequence number of the last parked event that the gateway
 /// received earlier, and `B` is the dead letter's sequence number.
 async fn find_position(
-    parking: &impl Parking,
+    parking: &Parking,
     backlog: &str,
     letter: &Event,
     after: Option<String>,

@@ -5,7 +5,6 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use hookgate_policy::broker::Broker;
 use tokio::sync::Notify;
 use tokio::time::{Instant, timeout_at};
 use tokio_util::task::AbortOnDropHandle;
@@ -15,32 +14,32 @@ use super::lease::Lease;
 /// The time of a lease's first heartbeat, and a serial number.
 type LeaseId = (Instant, u64);
 
-struct Schedule<B> {
-    waiting: BTreeMap<LeaseId, Arc<Lease<B>>>,
+struct Schedule {
+    waiting: BTreeMap<LeaseId, Arc<Lease>>,
     running: BTreeMap<LeaseId, AbortOnDropHandle<()>>,
     serial: u64,
     /// When [`Heartbeats::run`] wakes up by itself.
     wakes_at: Option<Instant>,
 }
 
-pub(super) struct Heartbeats<B> {
-    schedule: Mutex<Schedule<B>>,
+pub(super) struct Heartbeats {
+    schedule: Mutex<Schedule>,
     changed: Notify,
 }
 
 /// Ends a lease's heartbeats when it is dropped.
-pub(super) struct HeartbeatGuard<'a, B> {
-    heartbeats: &'a Heartbeats<B>,
+pub(super) struct HeartbeatGuard<'a> {
+    heartbeats: &'a Heartbeats,
     id: LeaseId,
 }
 
-impl<B> Heartbeats<B> {
-    fn schedule(&self) -> MutexGuard<'_, Schedule<B>> {
+impl Heartbeats {
+    fn schedule(&self) -> MutexGuard<'_, Schedule> {
         self.schedule.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-impl<B: Broker> Heartbeats<B> {
+impl Heartbeats {
     pub fn new() -> Arc<Self> {
         Arc::new(Self {
             schedule: Mutex::new(Schedule {
@@ -54,7 +53,7 @@ impl<B: Broker> Heartbeats<B> {
     }
 
     /// Renews a lease for as long as the guard exists.
-    pub fn register(&self, lease: Arc<Lease<B>>) -> HeartbeatGuard<'_, B> {
+    pub fn register(&self, lease: Arc<Lease>) -> HeartbeatGuard<'_> {
         let due_at = lease.next_heartbeat();
         let mut schedule = self.schedule();
         schedule.serial += 1;
@@ -99,7 +98,7 @@ impl<B: Broker> Heartbeats<B> {
     }
 }
 
-impl<B> Drop for HeartbeatGuard<'_, B> {
+impl Drop for HeartbeatGuard<'_> {
     fn drop(&mut self) {
         let mut schedule = self.heartbeats.schedule();
         if schedule.waiting.remove(&self.id).is_none() {

@@ -33,8 +33,8 @@ struct LeaseState {
 }
 
 /// The receipt handles of one key's messages, in queue order, and the time until which they are valid.
-pub(super) struct Lease<B> {
-    broker: Arc<B>,
+pub(super) struct Lease {
+    broker: Arc<dyn Broker>,
     receipts: Vec<Receipt>,
     visibility: Duration,
     state: Mutex<LeaseState>,
@@ -43,9 +43,9 @@ pub(super) struct Lease<B> {
     telemetry: Arc<Telemetry>,
 }
 
-impl<B: Broker> Lease<B> {
+impl Lease {
     pub fn new(
-        broker: Arc<B>,
+        broker: Arc<dyn Broker>,
         receipts: Vec<Receipt>,
         since: Instant,
         visibility: Duration,
@@ -210,7 +210,7 @@ impl<B: Broker> Lease<B> {
     }
 }
 
-impl<B: Broker> WorkLease for Lease<B> {
+impl WorkLease for Lease {
     fn cancellation(&self) -> &CancellationToken {
         &self.cancellation
     }

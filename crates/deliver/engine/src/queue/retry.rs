@@ -12,9 +12,9 @@ use std::sync::atomic::Ordering::Relaxed;
 use hookgate_backlog::parked::ParkedScope;
 use hookgate_backlog::record::{BacklogId, BacklogState, KeyRecord};
 use hookgate_backlog::view::ParkedView;
-use hookgate_backlog::{KEYS_PAGE_SIZE, ParkedTotals, Parking, ParkingError};
+use hookgate_backlog::{KEYS_PAGE_SIZE, ParkedTotals, ParkingError};
 use hookgate_message::MAX_MESSAGE;
-use hookgate_policy::broker::{Broker, RETRY_DELAY};
+use hookgate_policy::broker::RETRY_DELAY;
 use hookgate_policy::clock::wall_ms;
 use hookgate_policy::destination::Deliver;
 use hookgate_policy::log_target;
@@ -29,7 +29,7 @@ use crate::processing::backlog::expired::ProbeChoice;
 use crate::processing::backlog::scheduler::DrainReason;
 use crate::processing::rate::RateSchedule;
 
-impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
+impl<D: Deliver> Engine<D> {
     /// Retries parked keys until the worker stops.
     pub(super) async fn retry_parked_keys(self: &Arc<Self>) {
         // Each key that is being retried holds one event in memory.
@@ -112,7 +112,7 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
         &self,
         found: &mpsc::Sender<BacklogId>,
     ) -> Result<ScanResult, ParkingError> {
-        let parked = ParkedView::new(&*self.work.parking, ParkedScope::Everything);
+        let parked = ParkedView::new(&self.work.parking, ParkedScope::Everything);
         let backlog = &self.work.backlog_worker();
         let operator_totals = &Mutex::new(ParkedTotals::default());
         let probes = &Mutex::new(ProbeChoice::default());

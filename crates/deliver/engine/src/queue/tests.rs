@@ -8,9 +8,10 @@ mod rate_limits;
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard};
 
-use hookgate_backlog::ParkedTotals;
+use async_trait::async_trait;
 use hookgate_backlog::command::CommandKind;
 use hookgate_backlog::testing::{amount, run_command};
+use hookgate_backlog::{ParkedTotals, Parking};
 use hookgate_interfaces::failure::Failure;
 use hookgate_interfaces::history::{HistorySink, NoHistory};
 use hookgate_message::Received;
@@ -115,6 +116,7 @@ impl FakeBroker {
     }
 }
 
+#[async_trait]
 impl Broker for FakeBroker {
     async fn pull(&self, max: usize) -> Result<Vec<Pulled>, BrokerError> {
         loop {
@@ -233,7 +235,8 @@ struct TestEngine {
     queue: FakeBroker,
     dead: FakeBroker,
     effects: Effects,
-    parking: Arc<FileParking>,
+    file: FileParking,
+    parking: Parking,
     history: Arc<dyn HistorySink>,
     stop: CancellationToken,
     limits: Limits,
@@ -244,6 +247,7 @@ struct TestEngine {
 impl TestEngine {
     fn new() -> Self {
         let directory = tempfile::tempdir().unwrap();
+        let file = FileParking::open(directory.path()).unwrap();
         Self {
             queue: FakeBroker::default(),
             dead: FakeBroker::default(),
@@ -251,7 +255,8 @@ impl TestEngine {
                 slow: Duration::from_millis(10),
                 ..Effects::default()
             },
-            parking: Arc::new(FileParking::open(directory.path()).unwrap()),
+            parking: Arc::new(file.clone()),
+            file,
             history: Arc::new(NoHistory),
             stop: CancellationToken::new(),
             limits: Limits {
@@ -265,7 +270,7 @@ impl TestEngine {
         }
     }
 
-    fn engine(&self) -> Arc<Engine<FakeBroker, Effects, FileParking>> {
+    fn engine(&self) -> Arc<Engine<Effects>> {
         let telemetry = Telemetry::with_history(Arc::clone(&self.history));
         let routing = Routing::plain(
             self.names
@@ -290,8 +295,8 @@ impl TestEngine {
             &self.limits,
         );
         Engine::new(
-            self.queue.clone(),
-            Some(self.dead.clone()),
+            Arc::new(self.queue.clone()),
+            Some(Arc::new(self.dead.clone())),
             Arc::new(work),
             self.limits.clone(),
         )
@@ -313,7 +318,7 @@ impl TestEngine {
     }
 
     async fn parked_totals(&self) -> ParkedTotals {
-        amount(&*self.parking).await
+        amount(&self.parking).await
     }
 
     /// Returns the ids of the delivered events of one key.
@@ -332,7 +337,7 @@ fn retry_after(seconds: u64) -> Failure {
 }
 
 #[track_caller]
-fn assert_metric<D, P>(work: &Processor<D, P>, text: &str) {
+fn assert_metric<D>(work: &Processor<D>, text: &str) {
     let metrics = work.telemetry.encode();
     assert!(metrics.contains(text), "{metrics}");
 }
@@ -380,7 +385,7 @@ async fn a_poison_event_parks_its_key_and_a_retry_delivers_in_order() {
     assert_eq!(harness.parked_totals().await.events, 3);
 
     harness.effects.clear_failures();
-    run_command(&*harness.parking, CommandKind::Retry, None).await;
+    run_command(&harness.parking, CommandKind::Retry, None).await;
     harness.stop = CancellationToken::new();
     // An event that arrives during the retry is delivered after the parked events.
     harness.queue.send(sample("a", "a4", 20));
@@ -402,7 +407,7 @@ async fn transient_failures_are_retried_and_persistent_ones_are_parked_with_thei
     harness.queue.send(sample("b", "b0", 2));
     harness.run_until(async || harness.queue.is_empty()).await;
     assert_eq!(harness.effects.delivered_ids(), ["a0"]);
-    let failure_record = hookgate_backlog::first(&*harness.parking, "b").await;
+    let failure_record = hookgate_backlog::testing::first(&harness.parking, "b").await;
     let failure_record = failure_record.unwrap().unwrap().failed.unwrap();
     assert_eq!(
         (failure_record.attempts, failure_record.destination.as_str()),
@@ -486,7 +491,7 @@ async fn an_event_is_acknowledged_when_all_of_its_destinations_are_done() {
     assert!(
         harness
             .parking
-            .done("effect of a0")
+            .read_progress("effect of a0")
             .await
             .unwrap()
             .is_empty()
@@ -527,7 +532,7 @@ async fn a_parked_event_received_again_after_its_retry_is_not_delivered_twice() 
         .await;
 
     harness.stop = CancellationToken::new();
-    run_command(&*harness.parking, CommandKind::Retry, None).await;
+    run_command(&harness.parking, CommandKind::Retry, None).await;
     harness
         .run_until(async || harness.parked_totals().await.events == 0)
         .await;
@@ -550,7 +555,7 @@ async fn a_parked_event_received_again_after_its_retry_is_not_delivered_twice() 
     assert!(
         harness
             .parking
-            .done(&idempotency_key)
+            .read_progress(&idempotency_key)
             .await
             .unwrap()
             .is_empty(),

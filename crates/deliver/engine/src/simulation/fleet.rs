@@ -6,8 +6,8 @@ use std::time::Duration;
 use hookgate_backlog::command::{CommandKind, RelatedStores};
 use hookgate_backlog::record::BacklogState;
 use hookgate_backlog::settings::BacklogSettings;
-use hookgate_backlog::testing::command;
 use hookgate_backlog::testing::memory::MemoryParking;
+use hookgate_backlog::testing::{command, shared};
 use hookgate_config::schema::{QueueAssignment, QueuePeriod};
 use hookgate_message::ObjectDigest;
 use hookgate_payloads::{LARGE_PREFIX, sha256_hex};
@@ -258,7 +258,7 @@ impl Fleet<'_> {
         let name = destination.map(full_name);
         let store = &self.environment.store;
         command(kind, None)
-            .page_at(store, name.as_deref(), &related_stores, wall_ms())
+            .page_at(&shared(store), name.as_deref(), &related_stores, wall_ms())
             .await
             .unwrap();
     }

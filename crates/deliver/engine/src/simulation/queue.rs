@@ -3,6 +3,7 @@
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
+use async_trait::async_trait;
 use hookgate_policy::broker::{BATCH_SIZE, Broker, BrokerError, Pulled};
 use hookgate_policy::event::Event;
 use tokio::sync::Notify;
@@ -133,6 +134,7 @@ impl QueueClient {
     }
 }
 
+#[async_trait]
 impl Broker for QueueClient {
     async fn pull(&self, max: usize) -> Result<Vec<Pulled>, BrokerError> {
         let Self(queue, link) = self;

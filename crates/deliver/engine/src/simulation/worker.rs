@@ -107,7 +107,7 @@ fn script(digest: usize, count: impl Fn(usize) -> usize + Send + Sync + 'static)
 pub struct Worker {
     pub link: Link,
     pub history: Arc<HistoryBuffer>,
-    pub work: Arc<Processor<Application, MemoryParking>>,
+    pub work: Arc<Processor<Application>>,
     pub task: AbortOnDropHandle<()>,
     pub table: Table,
     pending: Arc<PendingReload>,
@@ -137,7 +137,7 @@ impl Worker {
         let routing = Routing::plain(Destinations::new(), Vec::new(), BACKOFF);
         let mut work = Processor::new(
             routing,
-            Arc::clone(&store),
+            store.clone(),
             Arc::new(Telemetry::with_history(recorder)),
             CancellationToken::new(),
             &limits,
@@ -165,12 +165,18 @@ impl Worker {
         let work = Arc::new(work);
         let client = |queue| QueueClient(Arc::clone(queue), link.clone());
         let engine = Engine::new(
-            client(&environment.queue),
-            Some(client(&environment.dead_letters)),
+            Arc::new(client(&environment.queue)),
+            Some(Arc::new(client(&environment.dead_letters))),
             Arc::clone(&work),
             limits,
         );
-        let second = || engine.for_queue(SEPARATE_QUEUE, client(&environment.second_queue), None);
+        let second = || {
+            engine.for_queue(
+                SEPARATE_QUEUE,
+                Arc::new(client(&environment.second_queue)),
+                None,
+            )
+        };
         let other_engines = Vec::from_iter(setup.has_second_queue.then(second));
         let mut worker = Self {
             task: AbortOnDropHandle::new(tokio::spawn(async move {

@@ -30,9 +30,13 @@ use super::trace::start_span;
 use super::{lost_stores, parking_format};
 use crate::replays;
 
+/// A queue and its dead-letter queue.
+type QueuePair = (Arc<dyn Broker>, Option<Arc<dyn Broker>>);
+
 /// A worker that has been opened from a [`WorkerPlan`].
 pub struct WorkerInstance<D = ConfiguredDestination> {
-    pub(crate) work: Arc<Processor<D, AnyParking>>,
+    pub(crate) work: Arc<Processor<D>>,
+    pub(crate) store: Arc<AnyParking>,
     history: Recorder,
     payloads: Option<Arc<PayloadStore>>,
     limits: Limits,
@@ -52,26 +56,27 @@ impl<D: Deliver> WorkerInstance<D> {
         let mut telemetry = Telemetry::with_history(Arc::new(history.clone()));
         telemetry.start_span = start_span;
         telemetry.unavailable_destinations(plan.routing.newly_unavailable(None).len());
-        let parking = AnyParking::open(&plan.parking, plan.aws_proxy).await?;
+        let store = AnyParking::open(&plan.parking, plan.aws_proxy).await?;
         let payloads = plan
             .payloads
             .map(|location| PayloadStore::new(location, telemetry.payload_errors.clone()));
         let mut processor = Processor::new(
             plan.routing,
-            Arc::new(parking),
+            store.backlog_store(),
             Arc::new(telemetry),
             stop,
             &plan.limits,
         );
         processor.share_rates(plan.limit_scope == LimitScope::Fleet);
         if let Some(store) = payloads.clone() {
-            let parking = processor.parking.backlog_store();
+            let parking = Arc::clone(&processor.parking);
             let is_in_database = matches!(store.location(), PayloadLocation::Postgres { .. });
             processor.large = LargeBodies::new(store, parking, plan.limits.max_bytes);
             processor.large.marks_finished = is_in_database;
         }
         Ok(Self {
             work: Arc::new(processor),
+            store: Arc::new(store),
             history,
             payloads,
             limits: plan.limits,
@@ -118,21 +123,18 @@ impl<D: Deliver> WorkerInstance<D> {
     }
 
     /// Processes the events of `queue` until the worker is stopped, then drains.
-    pub async fn run<B: Broker>(&self, queue: B, dead_letters: Option<B>) {
+    pub async fn run(&self, queue: Arc<dyn Broker>, dead_letters: Option<Arc<dyn Broker>>) {
         self.run_all(vec![(queue, dead_letters)], &[]).await;
     }
 
     /// `queues` has the shared queue, followed by the separate queues with these `names`.
-    async fn run_all<B: Broker>(&self, queues: Vec<(B, Option<B>)>, names: &[&String]) {
+    async fn run_all(&self, queues: Vec<QueuePair>, names: &[&String]) {
         let mut queues = queues.into_iter();
         let Some((queue, dead_letters)) = queues.next() else {
             return;
         };
-        let is_current = parking_format::wait(
-            &self.work.parking,
-            &self.work.telemetry,
-            &self.awaits_migration,
-        );
+        let is_current =
+            parking_format::wait(&self.store, &self.work.telemetry, &self.awaits_migration);
         if (self.work.stop.run_until_cancelled(is_current).await).is_some() {
             self.deliver((queue, dead_letters), queues.zip(names.iter().copied()))
                 .await;
@@ -141,10 +143,10 @@ impl<D: Deliver> WorkerInstance<D> {
         let _ = self.admin_file().map(std::fs::remove_file);
     }
 
-    async fn deliver<B: Broker>(
+    async fn deliver(
         &self,
-        (queue, dead_letters): (B, Option<B>),
-        separate_queues: impl Iterator<Item = ((B, Option<B>), &String)>,
+        (queue, dead_letters): QueuePair,
+        separate_queues: impl Iterator<Item = (QueuePair, &String)>,
     ) {
         let engine = Engine::new(
             queue,
@@ -157,7 +159,7 @@ impl<D: Deliver> WorkerInstance<D> {
             .collect();
         let mut background_tasks = JoinSet::new();
         background_tasks.spawn(Arc::clone(&engine).prune(other_engines.clone()));
-        let store = self.work.parking.backlog_store();
+        let store = Arc::clone(&self.work.parking);
         background_tasks.spawn(async move { store.reclaim_space().await });
         if let Some(kept_bodies) = self.work.kept_bodies() {
             background_tasks.spawn(kept_bodies.clean_up());
@@ -178,7 +180,7 @@ impl<D: Deliver> WorkerInstance<D> {
     }
 
     fn watch_stores(&self, tasks: &mut JoinSet<()>) {
-        let parking = || Arc::clone(&self.work.parking);
+        let parking = || Arc::clone(&self.store);
         if self.parking.directory().is_none() {
             tasks.spawn(parking_format::watch(parking()));
             tasks.spawn(lost_stores::watch_parking(
@@ -204,7 +206,7 @@ impl<D: Deliver> WorkerInstance<D> {
     /// Like [`Self::run`], for queues that are reached with the SQS protocol.
     pub async fn run_remote(&self, queues: &RemoteQueues) {
         let mut warning = JoinSet::new();
-        let parking = Arc::clone(&self.work.parking);
+        let parking = Arc::clone(&self.store);
         let urls = queues.urls();
         warning.spawn(async move {
             if let Some(changed) = parking.record_urls(&urls).await {
@@ -212,7 +214,10 @@ impl<D: Deliver> WorkerInstance<D> {
             }
         });
         let names: Vec<_> = queues.separate.keys().collect();
-        self.run_all(queues.clients().await, &names).await;
+        let broker = |client| -> Arc<dyn Broker> { Arc::new(client) };
+        let clients = queues.clients().await.into_iter();
+        let brokers = clients.map(|(queue, dead)| (broker(queue), dead.map(broker)));
+        self.run_all(brokers.collect(), &names).await;
         // The tasks keep the parking store open.
         warning.shutdown().await;
     }

@@ -14,8 +14,7 @@ use hookgate_backlog::command::{
 use hookgate_backlog::kept::KeptBodies;
 use hookgate_backlog::parked::ParkedScope;
 use hookgate_backlog::settings::BacklogSettings;
-use hookgate_backlog::store::BacklogStore;
-use hookgate_backlog::{Parking as _, ParkingError};
+use hookgate_backlog::{Parking, ParkingError};
 use hookgate_engine::notify::silence::{self, Observation, SourceActivity};
 use hookgate_engine::notify::store::report_source;
 use hookgate_history::Recorder;
@@ -73,14 +72,14 @@ impl ParkingHandle {
     /// Uses the store of a worker in this process.
     pub fn from_worker(worker: &WorkerInstance) -> Self {
         Self {
-            parking: Arc::clone(&worker.work.parking),
+            parking: Arc::clone(&worker.store),
             kept: worker.work.kept_bodies(),
             rules: None,
         }
     }
 
     /// Returns the store itself.
-    pub fn store(&self) -> Arc<dyn BacklogStore> {
+    pub fn store(&self) -> Parking {
         self.parking.backlog_store()
     }
 
@@ -95,7 +94,7 @@ impl ParkingHandle {
     /// Returns the number of waiting events by tenant. An event counts once for each of its destinations.
     pub async fn backlog_counts(&self) -> Result<HashMap<String, u64>, ParkingError> {
         let mut events_by_tenant = HashMap::new();
-        for ((_, tenant), events) in self.parking.backlog_store().overview().await?.totals {
+        for ((_, tenant), events) in self.store().overview().await?.totals {
             *events_by_tenant.entry(tenant).or_default() += events;
         }
         Ok(events_by_tenant)
@@ -106,7 +105,7 @@ impl ParkingHandle {
         &self,
         tenant: &str,
     ) -> Result<BTreeMap<String, u64>, ParkingError> {
-        let totals = self.parking.backlog_store().overview().await?.totals;
+        let totals = self.store().overview().await?.totals;
         let matching_totals = totals.into_iter().filter(|((_, owner), _)| owner == tenant);
         Ok(matching_totals
             .map(|((name, _), events)| (name, events))
@@ -121,7 +120,7 @@ impl ParkingHandle {
         source: &str,
         is_rejecting: bool,
     ) -> Result<bool, ParkingError> {
-        report_source(&*self.parking.backlog_store(), tenant, source, is_rejecting).await
+        report_source(&*self.store(), tenant, source, is_rejecting).await
     }
 
     /// Adds a gateway's observation of a source with `expect_every`. Returns `None` if the call is to be repeated.
@@ -130,31 +129,31 @@ impl ParkingHandle {
         source: (&str, &str),
         observed: Observation,
     ) -> Result<Option<SourceActivity>, ParkingError> {
-        silence::record_activity(&*self.parking.backlog_store(), source, observed).await
+        silence::record_activity(&*self.store(), source, observed).await
     }
 
     /// Removes the recorded activity of the source `TENANT/SOURCE`.
     pub async fn forget_activity(&self, source: &str) -> Result<(), ParkingError> {
-        silence::forget_activity(&*self.parking.backlog_store(), source).await
+        silence::forget_activity(&*self.store(), source).await
     }
 
     /// Returns the sources whose activity is recorded, as `TENANT/SOURCE`.
     pub async fn watched_sources(&self) -> Result<Vec<String>, ParkingError> {
-        silence::watched_sources(&*self.parking.backlog_store()).await
+        silence::watched_sources(&*self.store()).await
     }
 
     /// Returns a destination's pause and backlog.
     pub async fn destination(&self, name: &str) -> Result<StoredDestination, ParkingError> {
         let mut stored = self.destinations().await?.remove(name).unwrap_or_default();
         if !stored.events_by_tenant.is_empty() {
-            stored.oldest = self.parking.backlog_store().oldest(name).await?;
+            stored.oldest = self.store().oldest(name).await?;
         }
         Ok(stored)
     }
 
     /// Returns the destinations that are paused or have a backlog, without the times of their oldest events.
     pub async fn destinations(&self) -> Result<BTreeMap<String, StoredDestination>, ParkingError> {
-        let overview = self.parking.backlog_store().overview().await?;
+        let overview = self.store().overview().await?;
         let settings = BacklogSettings::of(&overview)?;
         let mut destinations = BTreeMap::<String, StoredDestination>::new();
         for name in settings.recorded_names() {
@@ -184,17 +183,17 @@ impl ParkingHandle {
         expect_no_old_keys(&self.parking).await?;
         let related_stores = self.related_stores(history);
         let scope = scope_of(destination);
-        Box::pin(command.page_in(&*self.parking, scope, unit, &related_stores, wall_ms())).await
+        Box::pin(command.page_in(&self.store(), scope, unit, &related_stores, wall_ms())).await
     }
 
     /// Returns the newest changes to parked keys.
     pub async fn audit(&self, limit: usize) -> Result<Vec<Audit>, ParkingError> {
-        self.parking.audit(limit).await
+        self.store().audit_records(limit).await
     }
 
     /// Returns whether a tenant has waiting events or a paused destination.
     pub async fn has_backlog_or_pause(&self, tenant: &str) -> Result<bool, ParkingError> {
-        let overview = self.parking.backlog_store().overview().await?;
+        let overview = self.store().overview().await?;
         let mut totals = overview.totals.iter();
         Ok(
             totals.any(|((_, owner), events)| owner == tenant && *events > 0)
@@ -210,7 +209,7 @@ impl ParkingHandle {
 
     /// Pauses a destination so that its tenant cannot resume it.
     pub async fn pause_as_operator(&self, name: &str) -> Result<(), ParkingError> {
-        BacklogSettings::pause_as_operator(&*self.parking.backlog_store(), name, wall_ms()).await
+        BacklogSettings::pause_as_operator(&*self.store(), name, wall_ms()).await
     }
 
     /// Pauses or resumes a destination. Workers notice that when they next read the store.
@@ -260,7 +259,7 @@ impl ParkingHandle {
                 destinations,
             };
             let page = Box::pin(page_command.page_in(
-                &*self.parking,
+                &self.store(),
                 scope,
                 unit,
                 &related_stores,

@@ -98,11 +98,10 @@ impl WorkerInstance {
         name: &str,
         shared_sources: &[&str],
     ) -> Result<bool, ParkingError> {
-        let parking = &*self.work.parking;
+        let parking = &self.work.parking;
         let now = wall_ms();
-        let store = parking.backlog_store();
         // The backlog is read first, because an entry may be parked meanwhile.
-        let overview = store.overview().await?;
+        let overview = parking.overview().await?;
         let is_drained = overview
             .totals
             .iter()
@@ -110,7 +109,7 @@ impl WorkerInstance {
         let mut settings = BacklogSettings::of(&overview)?;
         for destination in settings.paused_of(name) {
             settings
-                .set_paused(&*store, &destination, false, now)
+                .set_paused(&**parking, &destination, false, now)
                 .await?;
         }
         let command = drop_command(name);
@@ -124,8 +123,8 @@ impl WorkerInstance {
             for source in shared_sources {
                 self.purge_accounts(source).await?;
             }
-            erase_notifications(parking.backlog_store(), name).await?;
-            store.erase_traces(name).await?;
+            erase_notifications(Arc::clone(parking), name).await?;
+            parking.erase_traces(name).await?;
         }
         Ok(is_empty)
     }
@@ -136,7 +135,7 @@ impl WorkerInstance {
         let mut command = drop_command(owner);
         command.which.source = Some(format!("/{source}"));
         let is_selected = |event: &Event| self.erased_accounts().contains(event);
-        let parking = &*self.work.parking;
+        let parking = &self.work.parking;
         let related_stores = self.related_stores();
         Box::pin(command.drop_selected(parking, &related_stores, owner, is_selected, wall_ms()))
             .await

@@ -5,7 +5,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::OptionFuture;
-use hookgate_backlog::Parking;
 use hookgate_engine::processing::items::ItemBatch;
 use hookgate_engine::processing::{Processor, WorkLease};
 use hookgate_engine::reshape::input::InputCache;
@@ -47,8 +46,8 @@ pub(super) struct RetryableFailure {
     pub time_paused: Duration,
 }
 
-pub(super) struct Attempt<D, P> {
-    pub work: Arc<Processor<D, P>>,
+pub(super) struct Attempt<D> {
+    pub work: Arc<Processor<D>>,
     pub replay: Arc<Replay>,
     pub destination: String,
     pub message: Message,
@@ -74,7 +73,7 @@ pub(super) fn target_destinations<'a>(
 }
 
 /// The job holds its own lease while its attempts run.
-impl<D: Deliver, P: Parking> WorkLease for Attempt<D, P> {
+impl<D: Deliver> WorkLease for Attempt<D> {
     fn cancellation(&self) -> &CancellationToken {
         &self.interrupt
     }
@@ -84,7 +83,7 @@ impl<D: Deliver, P: Parking> WorkLease for Attempt<D, P> {
     }
 }
 
-impl<D: Deliver, P: Parking> Attempt<D, P> {
+impl<D: Deliver> Attempt<D> {
     pub async fn run(self) -> AttemptEnd {
         let Ok(mut event) = Received::read(&self.message) else {
             return AttemptEnd::Outcome(ReplayOutcome::Missing);
@@ -319,7 +318,7 @@ mod tests {
         }
     }
 
-    fn processor() -> Arc<Processor<Application, MemoryParking>> {
+    fn processor() -> Arc<Processor<Application>> {
         let destination = Destination {
             call: Application,
             breaker: Breaker::new(breaker::Limits {
@@ -334,7 +333,7 @@ mod tests {
         );
         Arc::new(Processor::new(
             routing,
-            Arc::default(),
+            Arc::new(MemoryParking::default()),
             Arc::default(),
             CancellationToken::new(),
             &Limits::default(),

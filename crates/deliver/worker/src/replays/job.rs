@@ -5,7 +5,7 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use hookgate_backlog::{Parking, ParkingError};
+use hookgate_backlog::ParkingError;
 use hookgate_engine::processing::Processor;
 use hookgate_history::{
     EventSummary, HistoryError, HistoryStore, ItemChanges, LeaseStatus, MAX_PAGE, Order, Recorder,
@@ -42,8 +42,8 @@ pub(super) enum Interruption {
     Panic,
 }
 
-pub(super) struct Job<D, P> {
-    pub work: Arc<Processor<D, P>>,
+pub(super) struct Job<D> {
+    pub work: Arc<Processor<D>>,
     /// The job as it was taken.
     pub replay: Arc<Replay>,
     pub progress: ReplayProgress,
@@ -59,9 +59,9 @@ pub(super) struct Job<D, P> {
     stop: CancellationToken,
 }
 
-impl<D: Deliver, P: Parking> Job<D, P> {
+impl<D: Deliver> Job<D> {
     pub fn new(
-        work: Arc<Processor<D, P>>,
+        work: Arc<Processor<D>>,
         history: Recorder,
         store: StoreThread,
         (lease, renewed): (ReplayLease, Instant),
@@ -226,10 +226,10 @@ impl<D: Deliver, P: Parking> Job<D, P> {
     ) -> Result<HashSet<&'a str>, Interruption> {
         let pending = events.iter().filter(|event| event.is_pending(None));
         let mut keys: HashSet<_> = pending.map(|event| event.group.as_str()).collect();
-        let backlog = self.work.parking.backlog();
+        let backlog = Arc::clone(&self.work.parking);
         for key in keys.clone() {
             let has_backlog = !backlog.records(key).await?.is_empty();
-            if !has_backlog && self.work.parking.key(key).await?.is_none() {
+            if !has_backlog && self.work.parking.parked_keys().key(key).await?.is_none() {
                 keys.remove(key);
             }
             if self.is_renewal_due() {

@@ -7,7 +7,6 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
-use hookgate_backlog::Parking;
 use hookgate_history::{ReplayItem, ReplayOutcome};
 use hookgate_policy::destination::pace::Pace;
 use hookgate_policy::destination::{Deliver, Destination};
@@ -46,8 +45,8 @@ const MAX_WAIT: Duration = Duration::from_secs(1);
 /// An item, and the position of its destination's queue.
 type QueuedItem = (usize, ReplayItem);
 
-pub(super) struct Sender<'a, D, P> {
-    job: &'a mut Job<D, P>,
+pub(super) struct Sender<'a, D> {
+    job: &'a mut Job<D>,
     queues: Vec<DestinationQueue>,
     /// The positions of the queues that are not done. They take turns.
     active: VecDeque<usize>,
@@ -74,8 +73,8 @@ fn concurrency(destination: &Destination<impl Deliver>) -> usize {
         .min(MAX_IN_FLIGHT / 2)
 }
 
-impl<'a, D: Deliver, P: Parking> Sender<'a, D, P> {
-    pub async fn open(job: &'a mut Job<D, P>) -> Result<Self, Interruption> {
+impl<'a, D: Deliver> Sender<'a, D> {
+    pub async fn open(job: &'a mut Job<D>) -> Result<Self, Interruption> {
         let id = job.replay.id;
         let names = job.call(move |store| store.replay_destinations(id)).await?;
         let mut queues: Vec<_> = names.into_iter().map(DestinationQueue::new).collect();

@@ -34,8 +34,8 @@ everywhere! {
 pub(super) const DUE_NOW: AddReason = AddReason::Waiting(Duration::ZERO, None);
 
 /// Returns the access of a new worker.
-pub(super) fn worker_backlog(parking: &impl Parking) -> Backlog {
-    Backlog::new(parking.backlog())
+pub(super) fn worker_backlog(parking: &Parking) -> Backlog {
+    Backlog::new(Arc::clone(parking))
 }
 
 pub(super) fn entry(key: &str, n: u64, reason: AddReason) -> NewEntry {
@@ -94,7 +94,7 @@ async fn totals(backlog: &Backlog) -> Vec<String> {
         .collect()
 }
 
-async fn entries_keep_their_order_and_the_record_ends_with_the_last(parking: &impl Parking) {
+async fn entries_keep_their_order_and_the_record_ends_with_the_last(parking: &Parking) {
     let backlog = worker_backlog(parking);
     let done_destinations = ["app".to_owned()];
     let mut key = open(&backlog, "a", "app").await;
@@ -139,15 +139,21 @@ async fn entries_keep_their_order_and_the_record_ends_with_the_last(parking: &im
     );
     assert_eq!(backlog.store.due("app", 9).await.unwrap(), []);
     assert_eq!(
-        parking.done("effect of a9").await.unwrap(),
+        parking.read_progress("effect of a9").await.unwrap(),
         done_destinations,
         "its message may be redelivered"
     );
     backlog.progress("effect of a9", &[]).await.unwrap();
-    assert!(parking.done("effect of a9").await.unwrap().is_empty());
+    assert!(
+        parking
+            .read_progress("effect of a9")
+            .await
+            .unwrap()
+            .is_empty()
+    );
 }
 
-async fn a_stale_record_neither_loses_nor_repeats_an_entry(parking: &impl Parking) {
+async fn a_stale_record_neither_loses_nor_repeats_an_entry(parking: &Parking) {
     let first_worker = worker_backlog(parking);
     let other_worker = worker_backlog(parking);
     add(&first_worker, "app", entry("a", 1, DUE_NOW)).await;
@@ -174,7 +180,7 @@ async fn a_stale_record_neither_loses_nor_repeats_an_entry(parking: &impl Parkin
     assert_eq!(deliver_first(&mut draining_key).await, None);
 }
 
-async fn an_entry_that_is_handed_back_is_not_removed(parking: &impl Parking) {
+async fn an_entry_that_is_handed_back_is_not_removed(parking: &Parking) {
     let backlog = worker_backlog(parking);
     add(&backlog, "app", entry("a", 0, DUE_NOW)).await;
     let mut removing_key = open(&backlog, "a", "app").await;
@@ -205,7 +211,7 @@ async fn an_entry_that_is_handed_back_is_not_removed(parking: &impl Parking) {
 }
 
 async fn an_entry_that_was_replaced_after_it_was_read_is_removed_with_its_stored_size(
-    parking: &impl Parking,
+    parking: &Parking,
 ) {
     let backlog = worker_backlog(parking);
     for n in [1, 2] {
@@ -226,7 +232,7 @@ async fn an_entry_that_was_replaced_after_it_was_read_is_removed_with_its_stored
     assert_eq!(fresh_key.record().unwrap().usage, usage_of_second);
 }
 
-async fn one_task_at_a_time_has_the_lease(parking: &impl Parking) {
+async fn one_task_at_a_time_has_the_lease(parking: &Parking) {
     let backlog = worker_backlog(parking);
     let mut new_entry = entry("a", 1, AddReason::InAttempt);
     let mut lease_holder = open(&backlog, "a", "app").await;
@@ -270,15 +276,20 @@ async fn one_task_at_a_time_has_the_lease(parking: &impl Parking) {
 async fn abandoned_leases_park_the_key_and_released_ones_do_not() {
     let (_directory, parking) = file_store();
     let position = entry("a", 1, DUE_NOW).position;
-    add(&worker_backlog(&parking), "app", entry("a", 1, DUE_NOW)).await;
+    add(
+        &worker_backlog(&shared(&parking)),
+        "app",
+        entry("a", 1, DUE_NOW),
+    )
+    .await;
     for is_released in [[true; 9].as_slice(), &[false; MAX_INTERRUPTIONS as usize]].concat() {
-        let mut key = open(&worker_backlog(&parking), "a", "app").await;
+        let mut key = open(&worker_backlog(&shared(&parking)), "a", "app").await;
         assert_eq!(lease(&mut key, &position).await, LeaseResult::Granted);
         if is_released {
             key.release(&position, &Release::Unchanged).await.unwrap();
         }
     }
-    let last_lease = open(&worker_backlog(&parking), "a", "app")
+    let last_lease = open(&worker_backlog(&shared(&parking)), "a", "app")
         .await
         .lease(&position, BacklogState::Waiting)
         .await;
@@ -286,10 +297,10 @@ async fn abandoned_leases_park_the_key_and_released_ones_do_not() {
         matches!(last_lease, Ok(LeaseResult::Parked(_))),
         "{last_lease:?}"
     );
-    assert_eq!(amount(&parking).await.events, 1);
+    assert_eq!(amount(&shared(&parking)).await.events, 1);
 }
 
-async fn keys_are_found_by_due_time_and_counted_by_tenant(parking: &impl Parking) {
+async fn keys_are_found_by_due_time_and_counted_by_tenant(parking: &Parking) {
     let backlog = worker_backlog(parking);
     for (key, n, minutes) in [("a1", 7, 3), ("a2", 5, 1), ("b1", 6, 2), ("a2", 8, 9)] {
         add(
@@ -324,7 +335,7 @@ async fn keys_are_found_by_due_time_and_counted_by_tenant(parking: &impl Parking
     assert_eq!(backlog.store.oldest("app").await.unwrap(), Some(NOON + 6));
 }
 
-async fn a_parked_key_is_one_entry_for_all_of_its_destinations(parking: &impl Parking) {
+async fn a_parked_key_is_one_entry_for_all_of_its_destinations(parking: &Parking) {
     let backlog = worker_backlog(parking);
     fill(parking, "a", 1).await;
     for (key, destination) in [("a", "one"), ("a", "two"), ("a!", "one"), ("b", "two")] {
@@ -335,7 +346,13 @@ async fn a_parked_key_is_one_entry_for_all_of_its_destinations(parking: &impl Pa
     assert_eq!(ids(parking, "a").await, ["a0", "a1", "a1", "a2", "a2"]);
     let mut cursor = None;
     let mut listed_keys = Vec::new();
-    while let Some((group, key)) = parking.keys(cursor.as_deref(), 1).await.unwrap().pop() {
+    while let Some((group, key)) = parking
+        .parked_keys()
+        .keys(cursor.as_deref(), 1)
+        .await
+        .unwrap()
+        .pop()
+    {
         listed_keys.push(format!("{group} {}", key.events));
         cursor = Some(group);
     }
@@ -356,7 +373,7 @@ async fn a_parked_key_is_one_entry_for_all_of_its_destinations(parking: &impl Pa
     );
 }
 
-async fn an_operator_changes_a_key_during_an_attempt(parking: &impl Parking) {
+async fn an_operator_changes_a_key_during_an_attempt(parking: &Parking) {
     let backlog = worker_backlog(parking);
     park(&backlog, "app", "a", 0).await;
     for n in 1..60 {
@@ -392,7 +409,7 @@ async fn an_operator_changes_a_key_during_an_attempt(parking: &impl Parking) {
     assert_eq!(amount(parking).await.keys, 0);
 }
 
-async fn an_earlier_entry_takes_the_place_of_a_failing_one(parking: &impl Parking) {
+async fn an_earlier_entry_takes_the_place_of_a_failing_one(parking: &Parking) {
     let backlog = worker_backlog(parking);
     let guarded_entry = |n, reason| NewEntry {
         is_guarded: true,
@@ -424,7 +441,7 @@ async fn an_earlier_entry_takes_the_place_of_a_failing_one(parking: &impl Parkin
     }
 }
 
-async fn the_largest_entries_round_trip(parking: &impl Parking) {
+async fn the_largest_entries_round_trip(parking: &Parking) {
     let backlog = worker_backlog(parking);
     let entries = (0..5).map(|n| {
         let mut new_entry = entry(&format!("k{n}"), n, DUE_NOW);
@@ -440,7 +457,7 @@ async fn the_largest_entries_round_trip(parking: &impl Parking) {
     assert!(totals(&backlog).await.is_empty());
 }
 
-async fn rate_reports_are_replaced_and_listed_by_group(parking: &impl Parking) {
+async fn rate_reports_are_replaced_and_listed_by_group(parking: &Parking) {
     let store = &*worker_backlog(parking).store;
     for (group, process, report) in [
         ("workers", "a", Some("old")),
@@ -455,7 +472,7 @@ async fn rate_reports_are_replaced_and_listed_by_group(parking: &impl Parking) {
     assert_eq!(reports, [("a".into(), "new".into())]);
 }
 
-async fn pauses_are_stored_with_their_length(parking: &impl Parking) {
+async fn pauses_are_stored_with_their_length(parking: &Parking) {
     let store = &*worker_backlog(parking).store;
     for (is_paused, at) in [(true, 10), (true, 12), (false, 15), (false, 17), (true, 20)] {
         let mut settings = BacklogSettings::read(store).await.unwrap();
@@ -481,7 +498,7 @@ async fn pauses_are_stored_with_their_length(parking: &impl Parking) {
     );
 }
 
-async fn the_latest_change_is_the_newest_audit_record_after_a_time(parking: &impl Parking) {
+async fn the_latest_change_is_the_newest_audit_record_after_a_time(parking: &Parking) {
     let store = &*worker_backlog(parking).store;
     assert_eq!(store.latest_change(0).await.unwrap(), None);
     let newest_time = NOON + 10;
@@ -504,7 +521,7 @@ async fn the_latest_change_is_the_newest_audit_record_after_a_time(parking: &imp
 }
 
 /// One worker adds the events of several keys while two others deliver them.
-async fn concurrent_writers_agree_with_a_model(parking: &impl Parking) {
+async fn concurrent_writers_agree_with_a_model(parking: &Parking) {
     const EVENT_COUNT: u64 = 60;
     let adding_worker = worker_backlog(parking);
     let mut random = fastrand::Rng::with_seed(71);
@@ -573,7 +590,7 @@ async fn a_database_is_usable_after_its_migration_and_workers_keep_their_rights(
         DatabaseSettings::from_url(&sql.url.replace("postgres@", &format!("{role}@"))).unwrap();
     let running_worker = PostgresParking::new(as_role.clone());
     let other_worker = PostgresParking::new(as_role);
-    let store = &*worker_backlog(&running_worker).store;
+    let store = &*worker_backlog(&shared(&running_worker)).store;
     let error = store.overview().await.unwrap_err();
     assert!(
         error.to_string().contains("hint: run `hookgate migrate`") && !error.is_missing_store()
@@ -585,7 +602,7 @@ async fn a_database_is_usable_after_its_migration_and_workers_keep_their_rights(
         .await
         .unwrap();
     add(
-        &worker_backlog(&other_worker),
+        &worker_backlog(&shared(&other_worker)),
         "app",
         entry("a", 1, DUE_NOW),
     )
@@ -593,11 +610,14 @@ async fn a_database_is_usable_after_its_migration_and_workers_keep_their_rights(
     assert_eq!(store.lookup("a", "").await.unwrap().records.len(), 1);
 }
 
-async fn concurrent_lookups_get_their_own_results(parking: &impl Parking) {
+async fn concurrent_lookups_get_their_own_results(parking: &Parking) {
     let backlog = worker_backlog(parking);
     fill(parking, "a", 1).await;
     add(&backlog, "app", entry("b", 1, DUE_NOW)).await;
-    parking.progress("c", &["app".to_owned()]).await.unwrap();
+    parking
+        .write_progress("c", &["app".to_owned()])
+        .await
+        .unwrap();
     let summary = async |name: &str| {
         let lookup = backlog.store.lookup(name, name).await.ok()?;
         Some((lookup.records.len(), lookup.done.len()))
@@ -621,7 +641,7 @@ async fn concurrent_lookups_in_a_database_share_one_statement() {
          SELECT 'effect', ARRAY[pg_backend_pid()::text, statement_timestamp()::text]",
     )
     .await;
-    let backlog = worker_backlog(&PostgresParking::new(settings));
+    let backlog = worker_backlog(&shared(&PostgresParking::new(settings)));
     let statement = async |key: &str| backlog.store.lookup(key, "effect").await.unwrap().done;
     assert_ne!(statement("a").await, statement("b").await);
     let (first, second) = tokio::join!(statement("a"), statement("b"));

@@ -7,6 +7,7 @@ use aws_sdk_sqs::config::Credentials;
 use futures_util::future::join_all;
 use hookgate_aws_client::{AwsSettings, CallLimits};
 use hookgate_backlog::key::{KeyBacklog, LeaseResult, RemovalReason};
+use hookgate_backlog::progress::ProgressStore as _;
 use hookgate_backlog::record::{BacklogId, BacklogState, KeyRecord};
 use hookgate_backlog::{Backlog, KEYS_PAGE_SIZE};
 use ring::digest::{SHA256, digest};
@@ -54,7 +55,7 @@ async fn waiting_events(backlog: &Backlog) -> u64 {
 #[tokio::test]
 async fn a_throttled_key_delays_no_other_key_and_is_stored_when_the_throttling_ends() {
     let table = Table::new().await;
-    let backlog = worker_backlog(&table.parking());
+    let backlog = worker_backlog(&shared(&table.parking()));
     let keys = keys_in_shard(0, 6);
     table.proxy.throttle(&format!("key#{}", keys[0]));
     let throttled_write = async {
@@ -77,7 +78,7 @@ async fn a_throttled_key_delays_no_other_key_and_is_stored_when_the_throttling_e
 #[tokio::test]
 async fn a_stalled_shard_delays_neither_other_shards_nor_progress_records() {
     let table = Table::new().await;
-    let backlog = worker_backlog(&table.parking());
+    let backlog = worker_backlog(&shared(&table.parking()));
     let keys: Vec<String> = (0..8).flat_map(|shard| keys_in_shard(shard, 1)).collect();
     let mut stall = table.proxy.stall("totals#0");
     let other_writes = async {
@@ -97,8 +98,8 @@ async fn a_stalled_shard_delays_neither_other_shards_nor_progress_records() {
 #[tokio::test]
 async fn a_transaction_that_conflicts_on_a_total_is_repeated() {
     let table = Table::new().await;
-    let first_worker = worker_backlog(&table.parking());
-    let other_worker = worker_backlog(&table.parking());
+    let first_worker = worker_backlog(&shared(&table.parking()));
+    let other_worker = worker_backlog(&shared(&table.parking()));
     let keys = keys_in_shard(0, 2);
     let mut stall = table.proxy.stall("totals#0");
     let overlapping_writes = async {
@@ -119,8 +120,8 @@ async fn a_transaction_that_conflicts_on_a_total_is_repeated() {
 async fn a_write_is_retried_more_often_for_conflicts_than_for_throttling() {
     let table = Table::new().await;
     table.proxy.slow_transactions(Duration::ZERO);
-    let first_worker = worker_backlog(&table.parking());
-    let other_worker = worker_backlog(&table.parking());
+    let first_worker = worker_backlog(&shared(&table.parking()));
+    let other_worker = worker_backlog(&shared(&table.parking()));
     let keys = keys_in_shard(0, 2);
     let mut stall = table.proxy.stall("totals#0");
     let overlapping = async {
@@ -152,7 +153,7 @@ async fn workers_that_saturate_one_total_store_every_event() {
         let table = Table::new().await;
         table.proxy.slow_transactions(Duration::from_millis(20));
         let backlogs: Vec<_> = (0..workers)
-            .map(|_| worker_backlog(&table.parking()))
+            .map(|_| worker_backlog(&shared(&table.parking())))
             .collect();
         let keys = keys_in_shard(0, workers * KEY_COUNT);
         let fill_key = async |(name, backlog): (&String, &Backlog)| {
@@ -198,18 +199,21 @@ async fn a_stalled_request_is_sent_again_after_the_attempt_timeout() {
 
     let mut stall = table.proxy.stall("done#e");
     let done_destinations = ["app".to_owned()];
-    parking.progress("e", &done_destinations).await.unwrap();
+    parking
+        .write_progress("e", &done_destinations)
+        .await
+        .unwrap();
     tokio::time::timeout(TEST_TIMEOUT, stall.until_reached())
         .await
         .unwrap();
-    assert_eq!(parking.done("e").await.unwrap(), done_destinations);
+    assert_eq!(parking.read_progress("e").await.unwrap(), done_destinations);
 }
 
 #[tokio::test]
 async fn a_worker_with_an_old_record_writes_nothing_for_a_key_that_another_has_leased() {
     let table = Table::new().await;
-    let first_worker = worker_backlog(&table.parking());
-    let other_worker = worker_backlog(&table.parking());
+    let first_worker = worker_backlog(&shared(&table.parking()));
+    let other_worker = worker_backlog(&shared(&table.parking()));
     add_first(&first_worker, "k").await.unwrap();
     let mut stale_key = other_worker.open("k", "app").await.unwrap();
     let mut lease_holder = first_worker.open("k", "app").await.unwrap();
@@ -227,8 +231,8 @@ async fn a_worker_with_an_old_record_writes_nothing_for_a_key_that_another_has_l
 #[tokio::test]
 async fn a_failed_lease_write_consumes_no_capacity_for_other_keys() {
     let table = Table::new().await;
-    let first_worker = worker_backlog(&table.parking());
-    let other_worker = worker_backlog(&table.parking());
+    let first_worker = worker_backlog(&shared(&table.parking()));
+    let other_worker = worker_backlog(&shared(&table.parking()));
     let keys = keys_in_shard(0, 7);
     add_first(&first_worker, &keys[0]).await.unwrap();
     let mut lease_holder = first_worker.open(&keys[0], "app").await.unwrap();
@@ -277,7 +281,7 @@ fn parked_item(id: &BacklogId, shard: usize) -> WriteRequest {
 async fn pages_of_an_index_are_exact_with_an_overfull_shard_and_read_few_other_items() {
     const PAGE_SIZE: usize = 256;
     let table = Table::new().await;
-    let backlog = worker_backlog(&table.parking());
+    let backlog = worker_backlog(&shared(&table.parking()));
     let all_ids: Vec<BacklogId> = (0..900)
         .map(|n| BacklogId::new(&format!("k{n:03}"), "app"))
         .collect();
@@ -341,7 +345,7 @@ async fn backlog_cost(
 async fn deliveries_cost_the_documented_capacity_units() {
     let table = Table::new().await;
     let parking = table.parking();
-    let backlog = worker_backlog(&parking);
+    let backlog = worker_backlog(&shared(&parking));
     let store = &*backlog.store;
     table.proxy.take_usage();
     let mut costs = Vec::new();
@@ -350,7 +354,12 @@ async fn deliveries_cost_the_documented_capacity_units() {
         costs.push((cause, usage.read_units, usage.write_units));
     };
     store.overview().await.unwrap();
-    Parking::keys(&parking, None, KEYS_PAGE_SIZE).await.unwrap();
+    backlog
+        .store
+        .parked_keys()
+        .keys(None, KEYS_PAGE_SIZE)
+        .await
+        .unwrap();
     count("idle poll");
     store.latest_change(0).await.unwrap();
     count("check for commands");

@@ -6,6 +6,7 @@ use std::sync::atomic::Ordering::Relaxed;
 
 use async_trait::async_trait;
 use hookgate_backlog::command::RelatedStores;
+use hookgate_backlog::progress::ProgressStore as _;
 use hookgate_backlog::testing::memory::{MemoryParking, StoreChange, StoreLink};
 use hookgate_interfaces::history::StepKind;
 use hookgate_policy::history::WorkerHistory;
@@ -26,7 +27,7 @@ fn key_names(report: &Report) -> Vec<&str> {
     report.keys.iter().map(|row| row.key.as_str()).collect()
 }
 
-async fn each_change_leaves_a_record_and_a_dry_run_none(parking: &impl Parking) {
+async fn each_change_leaves_a_record_and_a_dry_run_none(parking: &Parking) {
     fill(parking, "a", 3).await;
     fill(parking, "aa", 1).await;
     let steps = [
@@ -61,7 +62,7 @@ async fn each_change_leaves_a_record_and_a_dry_run_none(parking: &impl Parking) 
             key_after
                 .is_none_or(|key| (key.rate, key.shares_rate) == (5, kind == CommandKind::Replay))
         );
-        let audit = parking.audit(9).await.unwrap();
+        let audit = parking.audit_records(9).await.unwrap();
         assert_eq!(
             (audit.len(), audit[0].at, audit[0].what, &*audit[0].who),
             (n + 1, now, kind, "ann")
@@ -71,7 +72,7 @@ async fn each_change_leaves_a_record_and_a_dry_run_none(parking: &impl Parking) 
     assert_eq!(ids(parking, "aa").await, ["aa0"]);
 }
 
-async fn a_second_skip_spares_the_event_that_has_not_failed(parking: &impl Parking) {
+async fn a_second_skip_spares_the_event_that_has_not_failed(parking: &Parking) {
     fill(parking, "a", 3).await;
     for (id, is_spared, remaining) in [
         (None, false, 2),
@@ -92,7 +93,7 @@ async fn a_second_skip_spares_the_event_that_has_not_failed(parking: &impl Parki
     assert_eq!(ids(parking, "a").await, ["a2"]);
 }
 
-async fn pages_hold_each_key_once_and_a_change_reaches_all_of_them(parking: &impl Parking) {
+async fn pages_hold_each_key_once_and_a_change_reaches_all_of_them(parking: &Parking) {
     let all_ids: Vec<_> = (100..230).map(|n| n.to_string()).collect();
     for group in &all_ids {
         fill(parking, group, 1).await;
@@ -117,7 +118,7 @@ async fn pages_hold_each_key_once_and_a_change_reaches_all_of_them(parking: &imp
 }
 
 async fn a_key_with_many_events_is_fully_searched_and_dropped_and_every_id_is_audited(
-    parking: &impl Parking,
+    parking: &Parking,
 ) {
     fill(parking, "a", 120).await;
     for (id, expected) in [("a50", 1), ("a51", 1), ("a119", 1), ("a120", 0)] {
@@ -136,13 +137,13 @@ async fn a_key_with_many_events_is_fully_searched_and_dropped_and_every_id_is_au
     }
     run_command(parking, CommandKind::Drop, None).await;
     assert_eq!(key(parking, "a").await, None);
-    let audit = parking.audit(9).await.unwrap();
+    let audit = parking.audit_records(9).await.unwrap();
     let removed: std::collections::BTreeSet<_> =
         audit.iter().flat_map(|record| &record.removed).collect();
     assert_eq!((audit.len(), removed.len()), (3, 120));
 }
 
-async fn replay_filters_on_every_event_and_retry_on_the_first(parking: &impl Parking) {
+async fn replay_filters_on_every_event_and_retry_on_the_first(parking: &Parking) {
     fill(parking, "a", 1).await;
     let refund = sample("a", "a1", 1).with("paid", "refunded").received(500);
     follow(parking, refund).await;
@@ -188,7 +189,7 @@ struct LateCopyLink {
 impl StoreLink for LateCopyLink {
     async fn delay(&self) {
         if self.is_copy_due.swap(false, Relaxed) {
-            let backlog = worker_backlog(&self.store);
+            let backlog = worker_backlog(&shared(&self.store));
             park(&backlog, "two", "a", 1).await;
         }
     }
@@ -202,18 +203,18 @@ impl StoreLink for LateCopyLink {
 
 /// Parks `a1` for the destination `one`, and drops the event while a worker parks it for `two` as well.
 async fn drop_with_late_copy(store: &MemoryParking, related: &RelatedStores) {
-    park(&worker_backlog(store), "one", "a", 1).await;
+    park(&worker_backlog(&shared(store)), "one", "a", 1).await;
     let link = LateCopyLink {
         store: store.clone(),
         is_copy_due: AtomicBool::new(false),
     };
     let operator_store = store.with_link(link, false);
     let report = command(CommandKind::Drop, Some("a"))
-        .run_recorded(&operator_store, related, NOON)
+        .run_recorded(&shared(&operator_store), related, NOON)
         .await
         .unwrap();
     assert_eq!(report.events(), 1, "the command read only the first copy");
-    assert_eq!(amount(store).await, ParkedTotals::default());
+    assert_eq!(amount(&shared(store)).await, ParkedTotals::default());
 }
 
 #[tokio::test]
@@ -238,8 +239,11 @@ async fn the_item_progress_of_a_copy_that_is_parked_during_a_drop_is_deleted() {
     let store = MemoryParking::default();
     let progress_key = ReservedKey::SentItems(None, "two", "effect of a1").encode();
     let progress = ["digest".to_owned()];
-    store.progress(&progress_key, &progress).await.unwrap();
+    store
+        .write_progress(&progress_key, &progress)
+        .await
+        .unwrap();
     drop_with_late_copy(&store, &RelatedStores::default()).await;
-    let remaining_progress = store.done(&progress_key).await.unwrap();
+    let remaining_progress = store.read_progress(&progress_key).await.unwrap();
     assert!(remaining_progress.is_empty(), "{remaining_progress:?}");
 }

@@ -48,11 +48,16 @@ async fn meets_the_contract(store: AnyParking) {
         )
     };
     assert_eq!(last_position().await, None);
-    fill(&store, "c", 3).await;
+    fill(&store.backlog_store(), "c", 3).await;
     assert_eq!(last_position().await, Some(2));
     let failed = AddReason::Failed(FailureRecord::default());
     for (key, sequence, reason) in [("b", 9, DUE_NOW), ("b", 10, DUE_NOW), ("a", 11, failed)] {
-        add(&worker_backlog(&store), "app", entry(key, sequence, reason)).await;
+        add(
+            &worker_backlog(&store.backlog_store()),
+            "app",
+            entry(key, sequence, reason),
+        )
+        .await;
         assert_eq!(last_position().await, Some(sequence));
     }
 }

@@ -1,5 +1,7 @@
 //! Tests that apply only to the file store.
 
+use hookgate_backlog::progress::ProgressStore as _;
+
 use super::*;
 use crate::file::layout::AUDIT;
 
@@ -34,18 +36,18 @@ async fn an_audit_record_without_optional_fields_is_read() {
         Ok(())
     });
     write.await.unwrap();
-    assert_eq!(parking.audit(9).await.unwrap()[0].who, "bob");
+    assert_eq!(parking.audit_records(9).await.unwrap()[0].who, "bob");
 }
 
 #[tokio::test]
 async fn nothing_is_parked_in_a_file_that_is_no_longer_at_its_path() {
     let (directory, parking) = file_store();
-    fill(&parking, "a", 1).await;
+    fill(&shared(&parking), "a", 1).await;
     let [original_path, moved_path] =
         ["parking.redb", "away"].map(|name| directory.path().join(name));
     std::fs::rename(&original_path, &moved_path).unwrap();
     let next_event = sample("a", "a1", 1);
-    let error = try_hold(&parking, next_event.clone(), None, NOON)
+    let error = try_hold(&shared(&parking), next_event.clone(), None, NOON)
         .await
         .unwrap_err()
         .to_string();
@@ -54,7 +56,7 @@ async fn nothing_is_parked_in_a_file_that_is_no_longer_at_its_path() {
         "{error}"
     );
     std::fs::rename(moved_path, original_path).unwrap();
-    follow(&parking, next_event).await;
+    follow(&shared(&parking), next_event).await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -65,7 +67,7 @@ async fn the_file_shrinks_after_a_drain_and_a_backup_and_keeps_the_other_events(
     for number in 0..30 {
         let mut event = sample("a", &format!("a{number}"), number);
         event.body = "x".repeat(200_000);
-        park_for_all(&parking, event).await;
+        park_for_all(&shared(&parking), event).await;
     }
     let backup = parking.snapshot().unwrap();
     for number in 0..29 {
@@ -73,9 +75,9 @@ async fn the_file_shrinks_after_a_drain_and_a_backup_and_keeps_the_other_events(
             id: Some(format!("a{number}")),
             ..command(CommandKind::Skip, None)
         };
-        skip.run(&parking, NOON).await.unwrap();
+        skip.run(&shared(&parking), NOON).await.unwrap();
     }
-    let store = parking.backlog();
+    let store = shared(&parking);
     tokio::spawn(async move { store.reclaim_space().await });
     let size = || {
         directory
@@ -90,13 +92,13 @@ async fn the_file_shrinks_after_a_drain_and_a_backup_and_keeps_the_other_events(
     drop(backup);
     tokio::time::sleep(Duration::from_secs(9)).await;
     assert!(size() < 2_000_000, "{}", size());
-    assert_eq!(ids(&parking, "a").await, ["a29"]);
+    assert_eq!(ids(&shared(&parking), "a").await, ["a29"]);
 }
 
 #[tokio::test]
 async fn damage_to_the_last_commit_before_a_kill_is_reported() {
     let (directory, parking) = file_store();
-    park_for_all(&parking, sample("a", "latest", 1)).await;
+    park_for_all(&shared(&parking), sample("a", "latest", 1)).await;
     // A copy of an open file is what a kill leaves behind.
     let mut bytes = std::fs::read(directory.path().join("parking.redb")).unwrap();
     let offset = bytes.windows(6).position(|text| text == b"latest").unwrap();
@@ -110,7 +112,7 @@ async fn damage_to_the_last_commit_before_a_kill_is_reported() {
 #[tokio::test]
 async fn damage_to_the_header_after_a_kill_does_not_roll_back_an_event() {
     let (directory, parking) = file_store();
-    park_for_all(&parking, sample("a", "latest", 1)).await;
+    park_for_all(&shared(&parking), sample("a", "latest", 1)).await;
     // The flag that selects a commit slot, and the root of each slot.
     for offset in [9, 64 + 8, 192 + 8] {
         let mut bytes = std::fs::read(directory.path().join("parking.redb")).unwrap();
@@ -118,6 +120,6 @@ async fn damage_to_the_header_after_a_kill_does_not_roll_back_an_event() {
         let killed = tempfile::tempdir().unwrap();
         std::fs::write(killed.path().join("parking.redb"), bytes).unwrap();
         let reopened = FileParking::open(killed.path()).unwrap();
-        assert_eq!(ids(&reopened, "a").await, ["latest"], "{offset}");
+        assert_eq!(ids(&shared(&reopened), "a").await, ["latest"], "{offset}");
     }
 }

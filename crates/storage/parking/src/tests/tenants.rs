@@ -16,13 +16,13 @@ everywhere! {
 }
 
 /// Returns a tenant's number of parked events, and its bytes in units of 10,000.
-async fn usage(parking: &impl Parking, tenant: &str) -> (u64, u64) {
-    let usage_by_tenant = parking.backlog().usage().await.unwrap();
+async fn usage(parking: &Parking, tenant: &str) -> (u64, u64) {
+    let usage_by_tenant = Arc::clone(parking).usage().await.unwrap();
     let usage = usage_by_tenant.0.get(tenant).copied().unwrap_or_default();
     (usage.parked_events, usage.bytes / 10_000)
 }
 
-async fn usage_follows_waiting_and_parked_events(parking: &impl Parking) {
+async fn usage_follows_waiting_and_parked_events(parking: &Parking) {
     let backlog = worker_backlog(parking);
     let failure_reason = AddReason::Failed(FailureRecord {
         error: "\0\"usage\":{\"events\":x".into(),
@@ -62,7 +62,7 @@ async fn usage_follows_waiting_and_parked_events(parking: &impl Parking) {
     }
 }
 
-async fn events_of_earlier_releases_are_not_counted(parking: &impl Parking) {
+async fn events_of_earlier_releases_are_not_counted(parking: &Parking) {
     let backlog = worker_backlog(parking);
     add(
         &backlog,
@@ -94,7 +94,7 @@ async fn events_of_earlier_releases_are_not_counted(parking: &impl Parking) {
     assert_eq!(usage(parking, "a").await, (1, 0));
 }
 
-async fn a_deleted_tenant_is_erased_from_the_audit_records(parking: &impl Parking) {
+async fn a_deleted_tenant_is_erased_from_the_audit_records(parking: &Parking) {
     fill(parking, "acme.private", 2).await;
     fill(parking, "~private", 2).await;
     let other_event = sample("acme2.key", "other", 1).with("/acme/", "/acme2/");
@@ -106,7 +106,7 @@ async fn a_deleted_tenant_is_erased_from_the_audit_records(parking: &impl Parkin
         .erase_traces("acme")
         .await
         .unwrap();
-    let audit = parking.audit(9).await.unwrap();
+    let audit = parking.audit_records(9).await.unwrap();
     assert!(!format!("{audit:?}").contains("private"), "{audit:?}");
     assert_eq!(audit[1].keys, ["acme2.key"]);
     assert_eq!(audit[1].removed, ["other"]);
@@ -119,11 +119,19 @@ async fn a_deleted_tenant_is_erased_from_the_file_after_a_backup_and_a_restart()
         let bytes = std::fs::read(directory.path().join("parking.redb")).unwrap();
         String::from_utf8_lossy(&bytes).contains("private")
     };
-    fill(&parking, "acme.private", 20).await;
-    add(&worker_backlog(&parking), "app", entry("b", 1, DUE_NOW)).await;
+    fill(&shared(&parking), "acme.private", 20).await;
+    add(
+        &worker_backlog(&shared(&parking)),
+        "app",
+        entry("b", 1, DUE_NOW),
+    )
+    .await;
     let backup = parking.snapshot().unwrap();
-    drop_command("acme").run(&parking, NOON).await.unwrap();
-    worker_backlog(&parking)
+    drop_command("acme")
+        .run(&shared(&parking), NOON)
+        .await
+        .unwrap();
+    worker_backlog(&shared(&parking))
         .store
         .erase_traces("acme")
         .await
@@ -134,7 +142,7 @@ async fn a_deleted_tenant_is_erased_from_the_file_after_a_backup_and_a_restart()
     let parking = FileParking::open(directory.path()).unwrap();
     let _ = tokio::time::timeout(
         Duration::from_secs(3),
-        worker_backlog(&parking).store.reclaim_space(),
+        worker_backlog(&shared(&parking)).store.reclaim_space(),
     )
     .await;
     assert!(!is_readable());
@@ -142,10 +150,18 @@ async fn a_deleted_tenant_is_erased_from_the_file_after_a_backup_and_a_restart()
         FileParking::open(directory.path()).is_err(),
         "the new file is locked"
     );
-    add(&worker_backlog(&parking), "app", entry("b", 2, DUE_NOW)).await;
+    add(
+        &worker_backlog(&shared(&parking)),
+        "app",
+        entry("b", 2, DUE_NOW),
+    )
+    .await;
     drop(parking);
     let parking = FileParking::open(directory.path()).unwrap();
-    let mut key = worker_backlog(&parking).open("b", "app").await.unwrap();
+    let mut key = worker_backlog(&shared(&parking))
+        .open("b", "app")
+        .await
+        .unwrap();
     assert_eq!(key.first().await.unwrap().unwrap().entry.event.id(), "b1");
     assert_eq!(key.record().unwrap().events, 2);
 }
@@ -153,16 +169,16 @@ async fn a_deleted_tenant_is_erased_from_the_file_after_a_backup_and_a_restart()
 #[tokio::test]
 async fn a_kill_during_a_rewrite_loses_no_event_and_leaves_no_copy() {
     let (directory, parking) = file_store();
-    fill(&parking, "c", 2).await;
+    fill(&shared(&parking), "c", 2).await;
     drop(parking);
     let rewrite_path = directory.path().join("parking.rewritten");
     std::fs::write(&rewrite_path, "unfinished").unwrap();
     let parking = FileParking::open(directory.path()).unwrap();
     assert!(!rewrite_path.exists());
-    worker_backlog(&parking)
+    worker_backlog(&shared(&parking))
         .store
         .erase_traces("other")
         .await
         .unwrap();
-    assert_eq!(amount(&parking).await.events, 2);
+    assert_eq!(amount(&shared(&parking)).await.events, 2);
 }

@@ -6,6 +6,7 @@
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use async_trait::async_trait;
 use hookgate_interfaces::queue::consume::QueueId;
 use hookgate_interfaces::store::StoreError;
 use hookgate_policy::broker::{Broker, BrokerError, Pulled};
@@ -257,6 +258,7 @@ fn unavailable(error: StoreError) -> BrokerError {
     BrokerError::Unavailable(error_reason(error))
 }
 
+#[async_trait]
 impl Broker for PostgresBroker {
     async fn pull(&self, max: usize) -> Result<Vec<Pulled>, BrokerError> {
         let resume_at = self.poll_state().resume_at.take();

@@ -3,10 +3,10 @@
 
 use std::sync::Arc;
 
+use hookgate_backlog::ParkingError;
 use hookgate_backlog::command::{
     Audit, Command, DetailedReport, RelatedStores, SkipUnit, scope_of,
 };
-use hookgate_backlog::{Parking as _, ParkingError};
 use hookgate_migrate::parking::old_keys;
 use hookgate_parking::any::{AnyParking, ParkingSettings};
 use hookgate_policy::clock::wall_ms;
@@ -73,7 +73,8 @@ impl ParkingAccess {
             Self::Store(parking) => {
                 (old_keys::expect_no_old_keys(parking).await).map_err(command_failure)?;
                 let scope = scope_of(destination);
-                let page = Box::pin(command.page_in(parking, scope, unit, related, wall_ms()));
+                let store = parking.backlog_store();
+                let page = Box::pin(command.page_in(&store, scope, unit, related, wall_ms()));
                 page.await.map_err(command_failure)
             }
             Self::Remote(remote) => {
@@ -92,7 +93,11 @@ impl ParkingAccess {
 
     pub async fn audit(&self, limit: usize) -> Result<Vec<Audit>, CommandError> {
         match self {
-            Self::Store(parking) => parking.audit(limit).await.map_err(command_failure),
+            Self::Store(parking) => parking
+                .backlog_store()
+                .audit_records(limit)
+                .await
+                .map_err(command_failure),
             Self::Worker(worker) => post(worker, "/parked/audit", &limit).await,
             Self::Remote(remote) => outside_runtime(|| remote.audit(limit)),
         }

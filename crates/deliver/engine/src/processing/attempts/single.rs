@@ -3,7 +3,6 @@
 use std::pin::pin;
 use std::time::Duration;
 
-use hookgate_backlog::Parking;
 use hookgate_interfaces::failure::Failure;
 use hookgate_interfaces::payloads::PayloadError;
 use hookgate_message::Received;
@@ -33,7 +32,7 @@ pub(super) enum TurnResult {
     Failed(FailedAttempt, &'static str),
 }
 
-impl<'a, D: Deliver, P: Parking> AttemptSeries<'a, D, P> {
+impl<'a, D: Deliver> AttemptSeries<'a, D> {
     fn probe_order(&self) -> ProbeOrder {
         self.retries
             .probe_order(self.event.tenant, self.event.group)

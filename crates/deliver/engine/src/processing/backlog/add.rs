@@ -1,11 +1,11 @@
 //! Adds an event from the queue to a backlog, and reports that.
 
+use hookgate_backlog::ParkingError;
 use hookgate_backlog::command::Audit;
 use hookgate_backlog::held::HeldEvent;
 use hookgate_backlog::key::{AddReason, KeyBacklog, NewEntry};
 use hookgate_backlog::record::{BacklogId, BacklogState, KeyRecord, PlacedEntry};
 use hookgate_backlog::store::KeyLookup;
-use hookgate_backlog::{Parking, ParkingError};
 use hookgate_policy::clock::wall_ms;
 use hookgate_policy::destination::Deliver;
 use hookgate_policy::event::Event;
@@ -36,7 +36,7 @@ impl AddOutcome {
     }
 }
 
-impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
+impl<D: Deliver> BacklogWorker<D> {
     /// Adds an entry and sets its event's progress to `done`, retrying for as long as the lease lasts.
     pub(super) async fn add_entry(
         &self,
@@ -97,7 +97,7 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
     ) -> Result<(), ParkingError> {
         key.refresh().await?;
         let stored_progress = (self.work.parking)
-            .done(new.entry.event.idempotency_key())
+            .read_progress(new.entry.event.idempotency_key())
             .await?;
         if done.iter().all(|name| stored_progress.contains(name)) {
             Ok(())

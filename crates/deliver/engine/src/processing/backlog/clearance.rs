@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
+use hookgate_backlog::ParkingError;
 use hookgate_backlog::command::Audit;
 use hookgate_backlog::key::{KeyBacklog, Release};
 use hookgate_backlog::record::{BEHIND_PARKED_PREFIX, BacklogState, KeyRecord, RetryRate};
-use hookgate_backlog::{Parking, ParkingError};
 use hookgate_policy::clock::wall_ms;
 use hookgate_policy::destination::Deliver;
 use hookgate_policy::event::Event;
@@ -53,7 +53,7 @@ pub(super) enum Way {
     Blocked(Release),
 }
 
-impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
+impl<D: Deliver> BacklogWorker<D> {
     /// Refreshes `key`, and returns its clearance if the key's records alone show that no handover is pending.
     pub(super) async fn clearance(
         &self,

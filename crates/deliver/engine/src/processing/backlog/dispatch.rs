@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use futures_util::FutureExt as _;
 use futures_util::future::{BoxFuture, join_all};
-use hookgate_backlog::Parking;
 use hookgate_backlog::key::{AddReason, KeyBacklog, NewEntry};
 use hookgate_backlog::record::{BacklogId, KeyRecord, PlacedEntry};
 use hookgate_backlog::route_check::RouteCheck;
@@ -130,8 +129,8 @@ fn targets<'a, D: Deliver>(
 }
 
 /// The dispatch of one event.
-struct Dispatch<'a, D, P, H> {
-    worker: &'a BacklogWorker<D, P>,
+struct Dispatch<'a, D, H> {
+    worker: &'a BacklogWorker<D>,
     routing: &'a Routing<D>,
     event: &'a Event,
     message: &'a Arc<SharedMessage>,
@@ -144,7 +143,7 @@ struct Dispatch<'a, D, P, H> {
     progress: Mutex<DispatchProgress>,
 }
 
-impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
+impl<D: Deliver> BacklogWorker<D> {
     /// Passes an event to each of its destinations that is not in `lookup.done`. The inner error is the reason why the
     /// event has no destination.
     pub(crate) async fn dispatch<H: WorkLease + Send + 'static>(
@@ -199,7 +198,7 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
     }
 }
 
-impl<D: Deliver, P: Parking, H: WorkLease + Send + 'static> Dispatch<'_, D, P, Arc<H>> {
+impl<D: Deliver, H: WorkLease + Send + 'static> Dispatch<'_, D, Arc<H>> {
     async fn run(&self, target: &Target<'_>, mode: &DispatchMode) -> Result<(), WorkError> {
         let active_destination = self
             .routing

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
+use hookgate_backlog::ParkingError;
 use hookgate_backlog::key::{KeyBacklog, Release, RemovalReason};
 use hookgate_backlog::record::{BacklogId, BacklogState, KeyRecord, PlacedEntry};
-use hookgate_backlog::{Parking, ParkingError};
 use hookgate_policy::broker::RETRY_DELAY;
 use hookgate_policy::clock::wall_ms;
 use hookgate_policy::destination::Deliver;
@@ -33,7 +33,7 @@ const SUSPECT_INTERRUPTIONS: u32 = 2;
 /// By how many bytes an entry that is added during a key's turn may exceed the key's reserved memory.
 const MAX_GROWTH_BYTES: usize = 16 << 10;
 
-impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
+impl<D: Deliver> BacklogWorker<D> {
     /// Delivers a key's entries until one fails, none is left, or other keys are to have their turn.
     pub(crate) async fn drain_key(&self, id: BacklogId, reason: DrainReason<'_>) {
         let mut key = self.runtime.backlog.key(id, None);

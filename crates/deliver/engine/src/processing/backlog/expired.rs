@@ -6,9 +6,9 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use hookgate_backlog::ParkingError;
 use hookgate_backlog::key::{KeyBacklog, Release};
 use hookgate_backlog::record::{BacklogId, KeyRecord, MAX_CLOCK_SKEW, PlacedEntry};
-use hookgate_backlog::{Parking, ParkingError};
 use hookgate_policy::breaker::FIRST_COOLDOWN;
 use hookgate_policy::clock::wall_ms;
 use hookgate_policy::destination::Deliver;
@@ -42,7 +42,7 @@ impl ProbeChoice {
     }
 }
 
-impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
+impl<D: Deliver> BacklogWorker<D> {
     /// Returns whether a key has expired, and needs no probe: its destination has accepted an event since, or its entries
     /// may have to be handed over. After the clock was set back, the times cannot be compared.
     pub(crate) fn has_outage_ended(&self, record: &KeyRecord) -> bool {

@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
+use hookgate_backlog::ParkingError;
 use hookgate_backlog::copied_range::CopiedRange;
 use hookgate_backlog::cursor::EntryCursor;
 use hookgate_backlog::key::{KeyBacklog, Release};
 use hookgate_backlog::record::{BacklogState, KeyRecord, PlacedEntry};
 use hookgate_backlog::route_check::ReviewResult;
-use hookgate_backlog::{Parking, ParkingError};
 use hookgate_message::Received;
 use hookgate_policy::clock::wall_ms;
 use hookgate_policy::destination::Deliver;
@@ -19,7 +19,7 @@ use super::route_rules::{Handover, RouteRules};
 use crate::routing::Routing;
 use crate::routing::changes::without;
 
-impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
+impl<D: Deliver> BacklogWorker<D> {
     /// Returns whether `destination` has to give or receive any of a key's entries. It needs no lease, and moves nothing.
     pub(super) async fn is_involved(
         &self,

@@ -2,11 +2,11 @@
 //!
 //! Only an operator's retry skips an event that has been parked, or releases a destination that it is owed to.
 
+use hookgate_backlog::ParkingError;
 use hookgate_backlog::held::progress_key;
 use hookgate_backlog::key::{KeyBacklog, Release, RemovalReason};
 use hookgate_backlog::record::{BacklogId, BacklogState, EntryRoute, KeyRecord, PlacedEntry};
 use hookgate_backlog::route_check::RouteCheck;
-use hookgate_backlog::{Parking, ParkingError};
 use hookgate_interfaces::payloads::PayloadError;
 use hookgate_message::Received;
 use hookgate_policy::broker::RETRY_DELAY;
@@ -73,7 +73,7 @@ pub(super) fn parked_result(
     EntryResult::Kept(Release::Parked(failed))
 }
 
-impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
+impl<D: Deliver> BacklogWorker<D> {
     /// Returns whether a key is parked in the held backlog for a reason that has ended.
     pub(crate) fn may_continue(&self, record: &KeyRecord) -> bool {
         let parked = record.held_failure();
@@ -115,7 +115,11 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
         if self.work.large.cannot_copy(event) {
             return park(unattempted_failure(PayloadError::NotConfigured.to_string()));
         }
-        let mut done = self.work.parking.done(&progress_key(event)).await?;
+        let mut done = self
+            .work
+            .parking
+            .read_progress(&progress_key(event))
+            .await?;
         let served = without(&record.served(&entry.entry.route), &done);
         done.extend(served.into_iter().map(str::to_owned));
 

@@ -38,11 +38,11 @@ pub(super) struct EntryLease<'a> {
 }
 
 impl<'a> EntryLease<'a> {
-    pub fn new<D, P>(
+    pub fn new<D>(
         key: &'a mut KeyBacklog,
         entry: &'a PlacedEntry,
         state: BacklogState,
-        work: &'a Processor<D, P>,
+        work: &'a Processor<D>,
     ) -> Self {
         let granted_at = key
             .lease_age()

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use hookgate_backlog::settings::BacklogSettings;
-use hookgate_backlog::{BacklogSize, BacklogSnapshot, Parking, ParkingError};
+use hookgate_backlog::{BacklogSize, BacklogSnapshot, ParkingError};
 use hookgate_policy::broker::RETRY_DELAY;
 use hookgate_policy::clock::wall_ms;
 use hookgate_policy::destination::Deliver;
@@ -39,7 +39,7 @@ impl BacklogRuntime {
     }
 }
 
-impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
+impl<D: Deliver> BacklogWorker<D> {
     /// Polls the store until the future is dropped.
     pub(crate) async fn monitor(&self) {
         // A handover has to release its lease at shutdown, so it must outlive this future.

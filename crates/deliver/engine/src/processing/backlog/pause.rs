@@ -3,8 +3,8 @@
 use std::collections::HashMap;
 use std::sync::{MutexGuard, PoisonError};
 
+use hookgate_backlog::ParkingError;
 use hookgate_backlog::settings::BacklogSettings;
-use hookgate_backlog::{Parking, ParkingError};
 use hookgate_policy::breaker::Breaker;
 use hookgate_policy::clock::wall_ms;
 use hookgate_policy::destination::Deliver;
@@ -48,7 +48,7 @@ impl BacklogRuntime {
     }
 }
 
-impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
+impl<D: Deliver> BacklogWorker<D> {
     /// Returns the tenant of the management API to which a name in the store belonged, if that name has been deleted.
     fn former_owner<'a>(&self, name: &'a str) -> Option<&'a str> {
         let routing = self.work.routing.load();

@@ -9,8 +9,8 @@ use std::sync::atomic::Ordering::{Relaxed, SeqCst};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use hookgate_backlog::ParkingError;
 use hookgate_backlog::record::{BacklogId, BacklogState, KeyRecord};
-use hookgate_backlog::{Parking, ParkingError};
 use hookgate_policy::broker::RETRY_DELAY;
 use hookgate_policy::clock::wall_ms;
 use hookgate_policy::destination::Deliver;
@@ -159,7 +159,7 @@ struct DueKeys {
     at: Instant,
 }
 
-impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
+impl<D: Deliver> BacklogWorker<D> {
     /// Calls `use_drain` with a destination's drain, which is started if necessary.
     fn with_drain<T>(&self, name: &str, use_drain: impl FnOnce(&Arc<DestinationDrain>) -> T) -> T {
         let mut drains = lock(&self.runtime.drains);

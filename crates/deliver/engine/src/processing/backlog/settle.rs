@@ -1,10 +1,10 @@
 //! Stores the result of an entry's turn, and reports it.
 
+use hookgate_backlog::ParkingError;
 use hookgate_backlog::held::progress_key;
 use hookgate_backlog::items::{forget_items, log_deletion};
 use hookgate_backlog::key::{KeyBacklog, Release, RemovalReason};
 use hookgate_backlog::record::{BacklogId, BacklogState, KeyRecord, PlacedEntry};
-use hookgate_backlog::{Parking, ParkingError};
 use hookgate_interfaces::history::StepKind;
 use hookgate_message::Received;
 use hookgate_policy::broker::RETRY_DELAY;
@@ -38,7 +38,7 @@ impl From<AttemptResult> for EntryResult {
     }
 }
 
-impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
+impl<D: Deliver> BacklogWorker<D> {
     pub(super) fn log_failure(&self, id: &BacklogId, error: &ParkingError) {
         if let Some(line) = self.work.telemetry.parking_error_permit("backlog") {
             tracing::error!(
@@ -198,7 +198,7 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
             let progress = progress_key(event);
             log_deletion(self.runtime.backlog.progress(&progress, &[]).await);
         } else if may_be_partial {
-            Box::pin(forget_items(&*work.parking, name, event.idempotency_key())).await;
+            Box::pin(forget_items(&work.parking, name, event.idempotency_key())).await;
         }
         match reason {
             RemovalReason::Delivered => {

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use futures_util::{StreamExt as _, stream};
 use hookgate_backlog::record::{BacklogId, MAX_CLOCK_SKEW};
-use hookgate_backlog::{KEYS_PAGE_SIZE, Parking, ParkingError};
+use hookgate_backlog::{KEYS_PAGE_SIZE, ParkingError};
 use hookgate_policy::clock::{milliseconds, wall_ms};
 use hookgate_policy::destination::Deliver;
 use hookgate_policy::log_target;
@@ -36,7 +36,7 @@ struct SweepPlan {
     unfinished: BTreeSet<BacklogId>,
 }
 
-impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
+impl<D: Deliver> BacklogWorker<D> {
     /// Sweeps the backlogs that need it, until the worker stops.
     pub(super) async fn sweep_until_stopped(&self) {
         let mut plan = SweepPlan::default();

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
+use hookgate_backlog::ParkingError;
 use hookgate_backlog::key::{Release, RemovalReason};
 use hookgate_backlog::record::{KeyRecord, PlacedEntry};
-use hookgate_backlog::{Parking, ParkingError};
 use hookgate_message::Received;
 use hookgate_policy::broker::RETRY_DELAY;
 use hookgate_policy::damaged::DAMAGED_ERROR;
@@ -30,8 +30,8 @@ const TENANT_RECHECK_DELAY: Duration = Duration::from_secs(10);
 
 const UNCHANGED: EntryResult = EntryResult::Kept(Release::Unchanged);
 
-pub(super) struct EntryTurn<'a, D, P> {
-    pub worker: &'a BacklogWorker<D, P>,
+pub(super) struct EntryTurn<'a, D> {
+    pub worker: &'a BacklogWorker<D>,
     pub record: &'a KeyRecord,
     /// The entry without its body. Only [`Self::entry_with_body`] may be written to another backlog.
     pub entry: &'a PlacedEntry,
@@ -43,7 +43,7 @@ pub(super) struct EntryTurn<'a, D, P> {
     pub own_rate: &'a RateSchedule,
 }
 
-impl<D: Deliver, P: Parking> EntryTurn<'_, D, P> {
+impl<D: Deliver> EntryTurn<'_, D> {
     pub async fn run(self) -> Result<EntryResult, ParkingError> {
         let Self {
             worker,

@@ -116,7 +116,7 @@ async fn send(
 
 async fn has_progress(work: &TestProcessor) -> bool {
     let key = ReservedKey::SentItems(None, "app", event().idempotency_key()).encode();
-    !work.parking.done(&key).await.unwrap().is_empty()
+    !work.parking.read_progress(&key).await.unwrap().is_empty()
 }
 
 #[tokio::test]
@@ -163,7 +163,7 @@ async fn removing_a_half_sent_batch_deletes_its_progress() {
             what: kind,
             ..Command::default()
         };
-        Box::pin(command.run(&*work.parking, 1)).await.unwrap();
+        Box::pin(command.run(&work.parking, 1)).await.unwrap();
         assert!(!has_progress(&work).await, "{kind:?}");
     }
 }

@@ -74,7 +74,7 @@ impl Fleet {
         self.destinations[name].delivered_ids()
     }
 
-    async fn run_scenario(&self, scenario: impl AsyncFnOnce(&Processor<Effects, FileParking>)) {
+    async fn run_scenario(&self, scenario: impl AsyncFnOnce(&Processor<Effects>)) {
         let engine = self.rig.engine();
         let route = |tenant: &str| Route {
             tenant: tenant.into(),
@@ -91,7 +91,7 @@ impl Fleet {
         });
     }
 
-    fn reload(&self, work: &Processor<Effects, FileParking>, routes: Vec<Route>) {
+    fn reload(&self, work: &Processor<Effects>, routes: Vec<Route>) {
         work.reload(self.routing(routes));
     }
 
@@ -218,7 +218,7 @@ async fn the_destinations_of_one_event_do_not_wait_for_each_other() {
         fleet
             .rig
             .parking
-            .done("effect of e0")
+            .read_progress("effect of e0")
             .await
             .unwrap()
             .is_empty()
@@ -323,7 +323,7 @@ async fn a_dead_letter_is_inserted_in_order_in_a_backlog_and_parks_the_key_when_
                 ),
                 (numbered_ids("a", 1), 2)
             );
-            run_command(&*fleet.rig.parking, CommandKind::Retry, None).await;
+            run_command(&fleet.rig.parking, CommandKind::Retry, None).await;
             sleep(seconds(2)).await;
         })
         .await;

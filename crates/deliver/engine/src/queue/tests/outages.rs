@@ -56,7 +56,7 @@ impl Deliver for Application {
 }
 
 struct Scenario {
-    engine: Arc<Engine<FakeBroker, Application, FileParking>>,
+    engine: Arc<Engine<Application>>,
     application: Arc<crate::routing::ActiveDestination<Application>>,
     queue: FakeBroker,
     _running: [AbortOnDropHandle<()>; 2],
@@ -99,7 +99,12 @@ impl Scenario {
             CancellationToken::new(),
             &Limits::default(),
         );
-        let engine = Engine::new(queue.clone(), None, Arc::new(work), Limits::default());
+        let engine = Engine::new(
+            Arc::new(queue.clone()),
+            None,
+            Arc::new(work),
+            Limits::default(),
+        );
         let task_engine = Arc::clone(&engine);
         let engine_task =
             tokio::spawn(async move { task_engine.pull_loop(&mut KeyTasks::start()).await });
@@ -154,7 +159,7 @@ impl Scenario {
     }
 
     async fn first_parked_event(&self, key: &str) -> Option<hookgate_backlog::ParkedEvent> {
-        hookgate_backlog::first(&*self.engine.work.parking, key)
+        hookgate_backlog::testing::first(&self.engine.work.parking, key)
             .await
             .unwrap()
     }
@@ -178,7 +183,7 @@ async fn an_outage_of_24_hours_parks_nothing_and_keeps_the_order() {
         let mut delivered_ids = scenario.attempts(200);
         delivered_ids.sort_by_key(|id| id.starts_with('b'));
         assert_eq!(delivered_ids, ["a1", "a3", "a5", "b2", "b4"]);
-        assert_eq!(amount(&*scenario.engine.work.parking).await.events, 0);
+        assert_eq!(amount(&scenario.engine.work.parking).await.events, 0);
     }
 }
 
@@ -276,17 +281,17 @@ async fn probes_rotate_so_that_poison_events_cannot_keep_the_circuit_open() {
 #[tokio::test(start_paused = true)]
 async fn an_event_that_was_failing_in_the_queue_keeps_its_age() {
     let scenario = Scenario::start(|_| 429);
-    let parking = &*scenario.engine.work.parking;
+    let parking = &scenario.engine.work.parking;
     let age = format!(
         r#"{{"destination":"app","first_at":1,"age_ms":{},"at":null}}"#,
         71 * 3_600_000
     );
     parking
-        .progress("owed:effect of a1", &["app".into()])
+        .write_progress("owed:effect of a1", &["app".into()])
         .await
         .unwrap();
     parking
-        .progress("failing:effect of a1", &[age])
+        .write_progress("failing:effect of a1", &[age])
         .await
         .unwrap();
     let mut event = sample("a", "a1", 1).received(wall_ms());
@@ -311,7 +316,7 @@ async fn an_event_that_was_failing_in_the_queue_keeps_its_age() {
     );
     assert!(
         parking
-            .done("failing:effect of a1")
+            .read_progress("failing:effect of a1")
             .await
             .unwrap()
             .is_empty()
@@ -328,7 +333,7 @@ async fn a_replay_during_an_outage_ends_after_the_configured_attempts() {
         scenario.send(id);
     }
     sleep(Duration::from_hours(1)).await;
-    let parking = &*scenario.engine.work.parking;
+    let parking = &scenario.engine.work.parking;
     run_command(parking, CommandKind::Retry, None).await;
     // The replay takes every probe, 30 s apart. Only its last delay, which is random up to 32 s, can make it miss one.
     timeout(seconds(9 * 30 + 2), scenario.engine.retry_parked_keys())
@@ -336,7 +341,7 @@ async fn a_replay_during_an_outage_ends_after_the_configured_attempts() {
         .unwrap_err();
     assert_eq!(scenario.attempts(503).len(), 8);
     assert_eq!(
-        parking.key("a").await.unwrap().unwrap().state,
+        parking.parked_keys().key("a").await.unwrap().unwrap().state,
         hookgate_backlog::KeyState::Parked
     );
 }
@@ -409,9 +414,16 @@ async fn a_delivery_resumes_expired_keys_in_order_but_not_rejected_ones() {
 async fn an_expired_key_continues_after_a_retry_during_the_outage_and_beside_a_poison_event() {
     let scenario = with_expired(&["a1", "a2", "p3"]).await;
     scenario.respond(|_| 503);
-    run_command(&*scenario.engine.work.parking, CommandKind::Retry, None).await;
+    run_command(&scenario.engine.work.parking, CommandKind::Retry, None).await;
     scenario.retry_keys_for(30).await;
-    let parked_key = scenario.engine.work.parking.key("a").await.unwrap();
+    let parked_key = scenario
+        .engine
+        .work
+        .parking
+        .parked_keys()
+        .key("a")
+        .await
+        .unwrap();
     assert_eq!(
         parked_key.unwrap().state,
         hookgate_backlog::KeyState::Parked

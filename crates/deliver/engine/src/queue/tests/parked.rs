@@ -20,13 +20,13 @@ async fn an_event_that_waits_for_its_next_attempt_is_not_sent_after_skip_drop_or
         // One delay is shorter than the lease renewal interval, and the other is longer.
         for wait in [2, 600] {
             let harness = TestEngine::new();
-            fill(&*harness.parking, "a", 2).await;
+            fill(&harness.parking, "a", 2).await;
             harness.effects.fail("a0", retry_after(wait), 1);
-            run_command(&*harness.parking, CommandKind::Retry, None).await;
+            run_command(&harness.parking, CommandKind::Retry, None).await;
             harness
                 .run_scenario(async |_| {
                     sleep(seconds(1)).await;
-                    run_command(&*harness.parking, kind, None).await;
+                    run_command(&harness.parking, kind, None).await;
                     sleep(seconds(9)).await;
                 })
                 .await;
@@ -41,13 +41,13 @@ async fn the_retry_rate_is_per_key_and_the_replay_rate_is_shared() {
     for (kind, expected) in [(CommandKind::Retry, 18), (CommandKind::Replay, 6)] {
         let harness = TestEngine::new();
         for key in ["a", "b", "c"] {
-            fill(&*harness.parking, key, 9).await;
+            fill(&harness.parking, key, 9).await;
         }
         let command = Command {
             rate: 2,
             ..command(kind, None)
         };
-        command.run(&*harness.parking, 1).await.unwrap();
+        command.run(&harness.parking, 1).await.unwrap();
         let shutdown_time = harness
             .run_scenario(async |_| sleep(Duration::from_millis(2_700)).await)
             .await;
@@ -63,13 +63,13 @@ async fn many_keys_are_all_counted_and_retried_with_bounded_concurrency() {
     let mut harness = TestEngine::new();
     harness.limits.max_bytes = 7 << 20;
     for key in 0..1_010 {
-        fill(&*harness.parking, &format!("{key}."), 1).await;
+        fill(&harness.parking, &format!("{key}."), 1).await;
     }
     harness
         .run_scenario(async |work| {
             sleep(seconds(1)).await;
             assert_metric(work, "parked_keys 1010\n");
-            run_command(&*harness.parking, CommandKind::Retry, None).await;
+            run_command(&harness.parking, CommandKind::Retry, None).await;
             sleep(seconds(4)).await;
             assert_metric(work, "parked_events 0\n");
         })
@@ -81,16 +81,16 @@ async fn many_keys_are_all_counted_and_retried_with_bounded_concurrency() {
 #[tokio::test(start_paused = true)]
 async fn an_event_that_fails_again_parks_its_key_again_with_all_attempts_and_a_bounded_error() {
     let harness = TestEngine::new();
-    fill(&*harness.parking, "a", 2).await;
+    fill(&harness.parking, "a", 2).await;
     harness
         .effects
         .fail("a0", Failure::Permanent("€".repeat(1 << 20)), 1);
-    run_command(&*harness.parking, CommandKind::Retry, None).await;
+    run_command(&harness.parking, CommandKind::Retry, None).await;
     harness
         .run_scenario(async |_| sleep(seconds(9)).await)
         .await;
     assert!(harness.effects.delivered_ids().is_empty());
-    let row = run_command(&*harness.parking, CommandKind::List, None)
+    let row = run_command(&harness.parking, CommandKind::List, None)
         .await
         .keys
         .remove(0);
@@ -106,7 +106,7 @@ async fn dead_letters_are_parked_in_order_regardless_of_their_queue_sequence_num
         let harness = TestEngine::new();
         let event = |n: u64, sequence| sample("a", &format!("a{n}"), sequence + n).received(n);
         for n in [2, 3, 6] {
-            park_for_all(&*harness.parking, event(n, 100)).await;
+            park_for_all(&harness.parking, event(n, 100)).await;
         }
         // Event 3 is already parked.
         for n in [0, 1, 3, 4, 5, 7] {
@@ -120,7 +120,7 @@ async fn dead_letters_are_parked_in_order_regardless_of_their_queue_sequence_num
             })
             .await;
         assert_eq!(
-            ids(&*harness.parking, "a").await,
+            ids(&harness.parking, "a").await,
             numbered_ids("a", 9),
             "{from}"
         );
@@ -165,19 +165,22 @@ async fn an_event_that_is_redelivered_after_an_interrupted_retry_is_unparked_in_
         error: "never acknowledged".into(),
         ..FailureRecord::default()
     };
-    let parking = &*harness.parking;
+    let parking = &harness.parking;
     try_hold(parking, event.clone(), Some(failed), 1)
         .await
         .unwrap();
     // The worker was killed before it had recorded that step, or deleted the message.
     let key = event.idempotency_key();
     parking
-        .progress(key, &["acme/(held)".into()])
+        .write_progress(key, &["acme/(held)".into()])
         .await
         .unwrap();
     // The interrupted retry reached the only destination, but did not remove the parked event.
     let key = ReservedKey::HeldProgress(&event.sequence, key).encode();
-    parking.progress(&key, &["orders".into()]).await.unwrap();
+    parking
+        .write_progress(&key, &["orders".into()])
+        .await
+        .unwrap();
 
     harness.queue.send(Event {
         receives: 2,
@@ -187,7 +190,7 @@ async fn an_event_that_is_redelivered_after_an_interrupted_retry_is_unparked_in_
     assert_eq!(history.steps("a0"), [(StepKind::Parked, String::new())]);
 
     harness.stop = CancellationToken::new();
-    run_command(&*harness.parking, CommandKind::Retry, None).await;
+    run_command(&harness.parking, CommandKind::Retry, None).await;
     harness
         .run_until(async || harness.parked_totals().await.events == 0)
         .await;

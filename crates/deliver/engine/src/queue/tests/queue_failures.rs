@@ -41,7 +41,7 @@ impl TestEngine {
     /// Runs the engine until `scenario` completes, then stops the engine. Returns how long the shutdown took.
     pub(super) async fn run_scenario(
         &self,
-        scenario: impl AsyncFnOnce(&Processor<Effects, FileParking>),
+        scenario: impl AsyncFnOnce(&Processor<Effects>),
     ) -> Duration {
         let engine = self.engine();
         let ((), stopped) = tokio::join!(engine.run(), async {
@@ -130,7 +130,7 @@ async fn a_panic_parks_its_key_and_other_keys_continue() {
     let harness = TestEngine::with_events(1, 1);
     harness.queue.send(sample("p", "panic", 7));
     harness.run_until(async || harness.queue.is_empty()).await;
-    let parked_event = hookgate_backlog::first(&*harness.parking, "p")
+    let parked_event = hookgate_backlog::testing::first(&harness.parking, "p")
         .await
         .unwrap()
         .unwrap();

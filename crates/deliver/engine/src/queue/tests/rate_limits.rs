@@ -46,7 +46,7 @@ impl Deliver for LimitedApplication {
 
 /// A worker that sends every event to `app` and `other`, and parks a key after one counted attempt.
 struct LimitedWorker {
-    work: Arc<Processor<LimitedApplication, FileParking>>,
+    work: Arc<Processor<LimitedApplication>>,
     _running: AbortOnDropHandle<()>,
     rig: TestEngine,
 }
@@ -82,7 +82,7 @@ impl LimitedWorker {
         );
         let work = Arc::new(work);
         let engine = Engine::new(
-            harness.queue.clone(),
+            Arc::new(harness.queue.clone()),
             None,
             Arc::clone(&work),
             harness.limits.clone(),
@@ -200,7 +200,7 @@ async fn a_rate_limited_or_low_rate_destination_does_not_delay_another() {
 #[tokio::test(start_paused = true)]
 async fn rate_limited_attempts_count_for_a_retried_key_so_that_the_retry_ends() {
     let worker = LimitedWorker::start(Duration::ZERO);
-    let store = &*worker.rig.parking;
+    let store = &worker.rig.parking;
     hookgate_backlog::testing::fill(store, "a", 1).await;
     worker.set_rate_limit("");
     run_command(store, CommandKind::Retry, None).await;

@@ -1,7 +1,7 @@
 //! Tests the cases that the recorded fixtures lack.
 
+use hookgate_backlog::checksum;
 use hookgate_backlog::testing::{NOON, follow, ids, rejection};
-use hookgate_backlog::{Parking as _, checksum};
 use hookgate_parking::file::layout::{EVENTS, KEYS};
 use hookgate_policy::damaged::DAMAGED_ERROR;
 use hookgate_policy::testing::sample;
@@ -54,12 +54,23 @@ async fn a_key_keeps_its_events_and_its_state_even_if_its_move_is_repeated() {
         apply(&parking, drop).await.unwrap();
         assert!(is_done(&parking).await.unwrap());
 
-        let key = parking.key("a").await.unwrap().unwrap();
+        let key = parking
+            .backlog_store()
+            .parked_keys()
+            .key("a")
+            .await
+            .unwrap()
+            .unwrap();
         assert_eq!(
             (key.state, key.since, key.rate, key.events),
             (KeyState::Retry, 7, 5, 20)
         );
-        let events = parking.events("a", None, 3).await.unwrap();
+        let events = parking
+            .backlog_store()
+            .parked_keys()
+            .events("a", None, 3)
+            .await
+            .unwrap();
         assert_eq!(events[0].failed, Some(rejection()));
         assert_eq!(events[0].event, sample("a", "a0", 10));
         assert_eq!(events[1].failed.as_ref().unwrap().error, DAMAGED_ERROR);
@@ -68,8 +79,21 @@ async fn a_key_keeps_its_events_and_its_state_even_if_its_move_is_repeated() {
             (events[2].parked_at, &events[2].done[..]),
             (NOON + 2, &["first".into()][..])
         );
-        assert!(parking.done("effect of a0").await.unwrap().is_empty());
-        assert!(has_been_held(&parking.done("effect of a2").await.unwrap()));
+        assert!(
+            parking
+                .backlog_store()
+                .read_progress("effect of a0")
+                .await
+                .unwrap()
+                .is_empty()
+        );
+        assert!(has_been_held(
+            &parking
+                .backlog_store()
+                .read_progress("effect of a2")
+                .await
+                .unwrap()
+        ));
         assert_eq!(store.usage().await.unwrap().0["acme"].parked_events, 5);
     }
 }
@@ -78,15 +102,24 @@ async fn a_key_keeps_its_events_and_its_state_even_if_its_move_is_repeated() {
 async fn a_command_moves_the_keys_of_a_file_and_an_automatic_retry_is_not_an_operators() {
     let directory = tempfile::tempdir().unwrap();
     let parking = open(&directory);
-    follow(&parking, sample("a", "later", 99)).await;
+    follow(&parking.backlog_store(), sample("a", "later", 99)).await;
     park_old_key(&parking, r#"{"state":"retry","since":7,"rate":999999999}"#).await;
     drop(parking);
     let parking = open_file_for_command(directory.path(), false)
         .await
         .unwrap();
-    let key = parking.key("a").await.unwrap().unwrap();
+    let key = parking
+        .backlog_store()
+        .parked_keys()
+        .key("a")
+        .await
+        .unwrap()
+        .unwrap();
     assert_eq!((key.state, key.events), (KeyState::Parked, 21));
-    assert_eq!(ids(&parking, "a").await[..3], ["a0", "a1", "a2"]);
+    assert_eq!(
+        ids(&parking.backlog_store(), "a").await[..3],
+        ["a0", "a1", "a2"]
+    );
 }
 
 #[tokio::test]
@@ -95,7 +128,13 @@ async fn a_key_whose_state_is_unreadable_stays_parked() {
     let parking = open(&directory);
     park_old_key(&parking, "{").await;
     apply(&parking, drop).await.unwrap();
-    let key = parking.key("a").await.unwrap().unwrap();
+    let key = parking
+        .backlog_store()
+        .parked_keys()
+        .key("a")
+        .await
+        .unwrap()
+        .unwrap();
     assert_eq!((key.state, key.events), (KeyState::Parked, 20));
 }
 
@@ -104,7 +143,7 @@ async fn a_key_that_was_parked_in_the_held_backlog_gets_the_route_of_its_first_e
     let directory = tempfile::tempdir().unwrap();
     let parking = open(&directory);
     let store = parking.backlog_store();
-    follow(&parking, sample("a", "a0", 0)).await;
+    follow(&parking.backlog_store(), sample("a", "a0", 0)).await;
     let record = store.records("a").await.unwrap().remove(0);
     let mut failed = rejection();
     failed.destination.clone_from(&record.id.destination);

@@ -21,12 +21,12 @@ fn failure(destination: &str, error: &str) -> FailureRecord {
 
 pub(super) async fn park_for_all(work: &TestProcessor, error: &str) {
     let failed = failure("app", error);
-    let parking = &*work.parking;
-    let Some(record) = parking.backlog().records("a").await.unwrap().pop() else {
+    let parking = &work.parking;
+    let Some(record) = Arc::clone(parking).records("a").await.unwrap().pop() else {
         return try_hold(parking, event(), Some(failed), 1).await.unwrap();
     };
     let (position, state) = (record.first.clone(), record.state);
-    let mut key = Backlog::new(parking.backlog()).key(record.id.clone(), Some(record));
+    let mut key = Backlog::new(Arc::clone(parking)).key(record.id.clone(), Some(record));
     key.lease(&position, state).await.unwrap();
     key.release(&position, &Release::Parked(failed))
         .await
@@ -36,7 +36,7 @@ pub(super) async fn park_for_all(work: &TestProcessor, error: &str) {
 async fn park_at(work: &TestProcessor, destination: &str, failed: FailureRecord) {
     let mut new_entry =
         NewEntry::sample(event(), 1, EntryRoute::default(), AddReason::Failed(failed));
-    let backlog = Backlog::new(work.parking.backlog());
+    let backlog = Backlog::new(Arc::clone(&work.parking));
     let mut key = backlog.key(BacklogId::new("a", destination), None);
     key.add(&mut new_entry, None).await.unwrap();
 }
@@ -58,7 +58,7 @@ async fn run(work: &TestProcessor, unit: SkipUnit, dry_run: bool) -> DetailedRep
     };
     let related_stores = RelatedStores::default();
     let page = command.page_in(
-        &*work.parking,
+        &work.parking,
         ParkedScope::Everything,
         unit,
         &related_stores,
@@ -72,12 +72,17 @@ async fn skip_item(work: &TestProcessor) -> DetailedReport {
 }
 
 async fn state(work: &TestProcessor) -> Option<KeyState> {
-    work.parking.key("a").await.unwrap().map(|key| key.state)
+    work.parking
+        .parked_keys()
+        .key("a")
+        .await
+        .unwrap()
+        .map(|key| key.state)
 }
 
 /// Returns the removals in the audit log, oldest first.
 async fn audited_removals(work: &TestProcessor) -> Vec<String> {
-    let records = work.parking.audit(100).await.unwrap().into_iter();
+    let records = work.parking.audit_records(100).await.unwrap().into_iter();
     records.rev().flat_map(|record| record.removed).collect()
 }
 
@@ -105,7 +110,7 @@ async fn skip_omits_only_the_rejected_items() {
 
         work.items().finish(&event(), "app").await;
         let key = ReservedKey::SkippedItems("app", event().idempotency_key()).encode();
-        assert!(work.parking.done(&key).await.unwrap().is_empty());
+        assert!(work.parking.read_progress(&key).await.unwrap().is_empty());
         assert!(!has_progress(&work).await);
     }
 }
@@ -186,7 +191,7 @@ async fn skip_removes_at_each_destination_only_the_part_that_failed_there() {
         audited_removals(&work).await,
         ["e (item 1 of 3 at app)", "e (item 2 of 3 at lines)", "e"]
     );
-    let store = work.parking.backlog();
+    let store = Arc::clone(&work.parking);
     let records = store.records("a").await.unwrap().into_iter();
     let remaining_destinations: Vec<_> = records.map(|record| record.id.destination).collect();
     assert_eq!(remaining_destinations, ["app", "copy", "lines"]);

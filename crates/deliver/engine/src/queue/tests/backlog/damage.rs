@@ -21,17 +21,22 @@ async fn a_damaged_event_parks_its_key_until_it_is_skipped() {
         for id in ["e0", "e1", "e2"] {
             fleet.send("a", "e", id);
         }
-        let parking = &*fleet.rig.parking;
+        let parking = &fleet.rig.parking;
         fleet
             .run_scenario(async |work| {
                 sleep(seconds(5)).await;
-                parking.damage(original);
+                fleet.rig.file.damage(original);
                 fleet.reload(work, vec![Route::all_to("a")]);
                 for _ in 0..2 {
                     run_command(parking, CommandKind::Retry, None).await;
                     sleep(seconds(10)).await;
                     assert_eq!(fleet.delivered_ids("a"), ["e0"], "{is_for_all}, {original}");
-                    let first_event = parking.events("e", None, 1).await.unwrap().remove(0);
+                    let first_event = parking
+                        .parked_keys()
+                        .events("e", None, 1)
+                        .await
+                        .unwrap()
+                        .remove(0);
                     assert_eq!(first_event.failed.unwrap().error, DAMAGED_ERROR);
                 }
                 run_command(parking, CommandKind::Skip, Some("e")).await;

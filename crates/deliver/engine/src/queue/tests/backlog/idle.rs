@@ -59,7 +59,7 @@ async fn calls_while_paused(destination_count: usize) -> usize {
         &limits,
     ));
     let queue = FakeBroker::default();
-    let engine = Engine::new(queue.clone(), None, work, limits);
+    let engine = Engine::new(Arc::new(queue.clone()), None, work, limits);
     let scenario = async {
         sleep(seconds(1)).await;
         queue.send(sample("a", "a0", 0).received(wall_ms()));

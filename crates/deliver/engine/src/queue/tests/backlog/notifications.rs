@@ -11,7 +11,7 @@ async fn a_notification_about_a_paused_tenant_reaches_the_operator_while_its_eve
         ..Route::all_to("pager")
     };
     fleet.first_routes = Some(vec![Route::all_to("app"), subscription]);
-    let scenario = async |work: &Processor<Effects, FileParking>| {
+    let scenario = async |work: &Processor<Effects>| {
         (work.routing.refresh).get_or_init(|| Box::new(|_| Box::pin(async { true })));
         work.replace_tenant("acme", Some(empty_tenant(1, TenantMode::Hold)));
         fleet.send("acme", "e", "e0");

@@ -191,8 +191,8 @@ async fn a_backlog_without_a_route_is_parked_until_the_route_returns() {
             fleet.reload(work, route_all_to("b"));
             fleet.destinations["a"].clear_failures();
             sleep(seconds(60)).await;
-            run_command(&*fleet.rig.parking, CommandKind::Skip, None).await;
-            run_command(&*fleet.rig.parking, CommandKind::Retry, None).await;
+            run_command(&fleet.rig.parking, CommandKind::Skip, None).await;
+            run_command(&fleet.rig.parking, CommandKind::Retry, None).await;
             sleep(seconds(10)).await;
             assert_eq!(
                 (
@@ -224,7 +224,7 @@ async fn a_route_change_that_no_worker_saw_copies_the_backlog_once_and_keeps_it(
     assert_eq!(fleet.delivered_ids("b"), numbered_ids("e", 3));
     assert_eq!(fleet.rig.parked_totals().await.events, 1);
 
-    run_command(&*fleet.rig.parking, CommandKind::Retry, None).await;
+    run_command(&fleet.rig.parking, CommandKind::Retry, None).await;
     fleet.rig.stop = CancellationToken::new();
     fleet.run_scenario(async |_| sleep(seconds(30)).await).await;
     assert_eq!(fleet.delivered_ids("b"), numbered_ids("e", 3));
@@ -265,7 +265,7 @@ async fn a_retry_ends_if_the_new_routes_filter_excludes_the_event() {
     fleet
         .run_scenario(async |work| {
             sleep(seconds(10)).await;
-            run_command(&*fleet.rig.parking, CommandKind::Retry, None).await;
+            run_command(&fleet.rig.parking, CommandKind::Retry, None).await;
             sleep(seconds(30)).await;
             let store = &work.backlog.backlog.store;
             let records = store.records("e").await.unwrap();
@@ -286,7 +286,7 @@ async fn a_route_that_is_deleted_during_a_retry_drops_nothing() {
     fleet
         .run_scenario(async |work| {
             sleep(seconds(10)).await;
-            run_command(&*fleet.rig.parking, CommandKind::Retry, None).await;
+            run_command(&fleet.rig.parking, CommandKind::Retry, None).await;
             sleep(seconds(2)).await;
             fleet.reload(work, route_all_to(""));
             sleep(seconds(10)).await;
@@ -443,7 +443,7 @@ async fn a_new_destination_waits_for_the_parked_events_that_are_routed_to_it() {
             sleep(seconds(30)).await;
             assert!(fleet.delivered_ids("b").is_empty());
             assert_eq!(fleet.delivered_ids("c"), ["e0", "e1"]);
-            run_command(&*fleet.rig.parking, CommandKind::Retry, None).await;
+            run_command(&fleet.rig.parking, CommandKind::Retry, None).await;
             sleep(seconds(30)).await;
         })
         .await;

@@ -148,7 +148,7 @@ async fn held_and_parked_events_wait_in_order_for_disk_space_for_all_their_copie
         let mut fleet = Fleet::new([("a0", ms(1)), ("a1", ms(1))]);
         fleet.first_routes = Some(Vec::new());
         let has_space = Arc::new(AtomicBool::new(false));
-        let scenario = async |work: &Processor<Effects, FileParking>| {
+        let scenario = async |work: &Processor<Effects>| {
             let space = &work.backlog.space;
             space.get_or_init(|| space_check(Arc::clone(&has_space)));
             if is_held {
@@ -169,7 +169,7 @@ async fn held_and_parked_events_wait_in_order_for_disk_space_for_all_their_copie
             if is_held {
                 work.replace_tenant("acme", Some(empty_tenant(2, TenantMode::Deliver)));
             } else {
-                run_command(&*fleet.rig.parking, CommandKind::Retry, None).await;
+                run_command(&fleet.rig.parking, CommandKind::Retry, None).await;
             }
             sleep(seconds(30)).await;
             assert_eq!(

@@ -50,8 +50,8 @@ async fn an_unrouted_key_continues_in_order_until_an_event_would_be_skipped() {
     for (kind, sequence) in [("sent", 101), ("ping", 102), ("last", 103)] {
         send_typed(&fleet, kind, sequence);
     }
-    let parking = &*fleet.rig.parking;
-    let scenario = async |work: &Processor<_, _>| {
+    let parking = &fleet.rig.parking;
+    let scenario = async |work: &Processor<_>| {
         let mut routes = Vec::new();
         for (kind, delivered, parked) in [
             ("hmac.sent", "", 4),
@@ -88,12 +88,12 @@ async fn a_key_that_an_unreadable_message_has_parked_waits_for_an_operator() {
     let unreadable = sample("e", "foreign", 101).with("\"v\":1", "\"v\":\"none\"");
     fleet.rig.queue.send(unreadable);
     send_typed(&fleet, "sent", 102);
-    let scenario = async |work: &Processor<_, _>| {
+    let scenario = async |work: &Processor<_>| {
         sleep(seconds(5)).await;
         fleet.reload(work, routes_for_type("hmac.*"));
         sleep(seconds(30)).await;
         assert_eq!(fleet.rig.parked_totals().await.events, 2);
-        run_command(&*fleet.rig.parking, CommandKind::Skip, None).await;
+        run_command(&fleet.rig.parking, CommandKind::Skip, None).await;
         sleep(seconds(10)).await;
     };
     fleet.run_scenario(scenario).await;
@@ -106,7 +106,7 @@ async fn an_unreadable_message_counts_against_the_limits_of_its_tenant() {
     let unreadable = sample("e", "foreign", 101).with("\"v\":1", "\"v\":\"none\"");
     fleet.rig.queue.send(unreadable);
     fleet.run_scenario(async |_| sleep(seconds(5)).await).await;
-    let usage = fleet.rig.parking.backlog().usage().await.unwrap();
+    let usage = Arc::clone(&fleet.rig.parking).usage().await.unwrap();
     assert_eq!(usage.0["acme"].parked_events, 1);
 }
 
@@ -119,15 +119,15 @@ async fn a_foreign_message_is_parked_although_another_key_has_its_deduplication_
         Event::new(message, String::new(), "7", 1)
     };
     // The first one has been parked, and its message has yet to be deleted.
-    let parking = &*fleet.rig.parking;
+    let parking = &fleet.rig.parking;
     let progress = ["/(held)".to_owned()];
     (parking
-        .progress(foreign("f").idempotency_key(), &progress)
+        .write_progress(foreign("f").idempotency_key(), &progress)
         .await)
         .unwrap();
     fleet.rig.queue.send(foreign("g"));
     fleet.run_scenario(async |_| sleep(seconds(5)).await).await;
-    assert!(parking.key("g").await.unwrap().is_some());
+    assert!(parking.parked_keys().key("g").await.unwrap().is_some());
 }
 
 #[tokio::test(start_paused = true)]
@@ -138,11 +138,11 @@ async fn an_undelivered_event_survives_a_narrowed_route_and_retries() {
     ] {
         let fleet = fleet(routes_for_type("*"));
         fleet.destinations["a"].fail("e0", failure.clone(), u32::MAX);
-        let scenario = async |work: &Processor<_, _>| {
+        let scenario = async |work: &Processor<_>| {
             for kind in ["hmac.sent", "hmac.sent", "*"] {
                 sleep(seconds(10)).await;
                 fleet.reload(work, routes_for_type(kind));
-                run_command(&*fleet.rig.parking, CommandKind::Retry, None).await;
+                run_command(&fleet.rig.parking, CommandKind::Retry, None).await;
             }
             fleet.destinations["a"].clear_failures();
             sleep(seconds(120)).await;
@@ -161,7 +161,7 @@ async fn a_redelivered_event_that_has_reached_a_destination_is_not_skipped() {
     fleet
         .rig
         .parking
-        .progress(&key, &["b".into()])
+        .write_progress(&key, &["b".into()])
         .await
         .unwrap();
     fleet.run_scenario(async |_| sleep(seconds(5)).await).await;
@@ -185,7 +185,7 @@ async fn without_the_control_store_an_event_is_skipped_only_by_the_settings_it_a
     for (known_version, is_skipped) in [(None, false), (Some(4), false), (Some(5), true)] {
         let fleet = fleet(routes_for_type("hmac.sent"));
         let event = fleet.rig.queue.state().waiting.remove(0);
-        let scenario = async |work: &Processor<_, _>| {
+        let scenario = async |work: &Processor<_>| {
             if let Some(version) = known_version {
                 work.routing
                     .refresh

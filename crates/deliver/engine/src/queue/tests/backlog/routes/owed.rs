@@ -6,7 +6,7 @@ use hookgate_policy::unrouted::unrouted_error;
 
 use super::*;
 
-fn set_mode(work: &Processor<Effects, FileParking>, mode: TenantMode) {
+fn set_mode(work: &Processor<Effects>, mode: TenantMode) {
     work.routing
         .refresh
         .get_or_init(|| Box::new(|_| Box::pin(async { true })));
@@ -28,11 +28,11 @@ async fn store_owed_event(fleet: &Fleet, place: &str) {
             destination: "a".into(),
             ..FailureRecord::default()
         };
-        return try_hold(&**parking, event, Some(failed), 0).await.unwrap();
+        return try_hold(parking, event, Some(failed), 0).await.unwrap();
     }
     let record_key = format!("owed:{}", event.idempotency_key());
     parking
-        .progress(&record_key, &["a".into(), "b".into()])
+        .write_progress(&record_key, &["a".into(), "b".into()])
         .await
         .unwrap();
     if place == "dead" {
@@ -63,7 +63,7 @@ async fn run_steps(steps: &str) -> ([String; 3], u64) {
             for step in steps {
                 match step {
                     "retry" => {
-                        drop(run_command(&*fleet.rig.parking, CommandKind::Retry, None).await);
+                        drop(run_command(&fleet.rig.parking, CommandKind::Retry, None).await);
                     }
                     "continued" => {
                         let backlog = &work.backlog.backlog;

@@ -20,7 +20,7 @@ async fn store_legacy_entry(fleet: &Fleet, destination: &str, n: u64, has_passed
         serde_json::from_value(route).unwrap(),
         AddReason::Waiting(Duration::ZERO, None),
     );
-    let backlog = Backlog::new(fleet.rig.parking.backlog());
+    let backlog = Backlog::new(Arc::clone(&fleet.rig.parking));
     let mut key = backlog.key(BacklogId::new("e", destination), None);
     key.add(&mut new_entry, None).await.unwrap();
 }
@@ -47,7 +47,7 @@ async fn an_interrupted_backlog_move_drains_completely() {
 }
 
 async fn erase_route_check(fleet: &Fleet, destination: &str) {
-    let store = fleet.rig.parking.backlog();
+    let store = Arc::clone(&fleet.rig.parking);
     let id = BacklogId::new("e", destination);
     let old_record = store.record(&id).await.unwrap();
     let mut new_record = old_record.clone().unwrap();
