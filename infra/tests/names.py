@@ -182,7 +182,7 @@ for variable, excluded in [("limits", set()), ("tenant_limits", {"scope"})]:
     if odd:
         problems.append(f"modules/inputs: the keys of `{variable}` are not those of the code: {sorted(odd)}")
 
-shapes = "crates/deliver/worker/src/config/file.rs"
+shapes = "crates/app/config-file/src/worker/file.rs"
 worker_keys = {
     "queue": reference["queue"],
     "queue.sqs": reference["queue.sqs"],
@@ -208,7 +208,7 @@ for file in ["infra/modules/worker/variables.tf", "infra/modules/inputs/variable
     odd = merge_keys ^ set(re.findall(r"(\w+) = ", re.search(r"^ +merge += (.*)", text(file), re.M)[1]))
     if odd:
         problems.append(f"{file}: the keys of `merge` are not those of the code: {sorted(odd)}")
-same("[outbox]", keys_of("Outbox", "crates/deliver/worker/src/config/relay/file.rs"), fields("relay", worker_variables), "`relay` in modules/worker")
+same("[outbox]", keys_of("Outbox", "crates/app/config-file/src/worker/relay/file.rs"), fields("relay", worker_variables), "`relay` in modules/worker")
 for variable, section in [("queue", "worker"), ("retry", "retry")]:
     same(f"modules/worker {variable}", fields(variable, worker_variables), worker_keys[section], shapes)
 written = re.search(r"  sections = \{\n(.*?)\n  \}\n", text("infra/modules/worker/configuration.tf"), re.S).group(1)

@@ -142,7 +142,7 @@ class InputsOfThisProject(unittest.TestCase):
             "crates/manage/console/src/form.rs": {"test-console"},
             "crates/deliver/destinations/src/merge/statements.rs": {"test-warehouses"},
             "crates/plugin/host/src/transform/call.rs": {"languages", "test-console"},
-            "crates/deliver/worker/src/config/preview.rs": {"test-console"},
+            "crates/app/config-file/src/worker/preview.rs": {"test-console"},
             "crates/freshness/src/position.rs": {"test-freshness"},
             "tests/levels.txt": levels,
             "crates/deliver/engine/src/queue.rs": set(),

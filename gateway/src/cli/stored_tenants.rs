@@ -11,7 +11,7 @@ use hookgate_config_file::{LoadedConfig, Settings};
 use hookgate_ingest::tenants::Source;
 use hookgate_message::Name;
 use hookgate_plugin_host::Manifest;
-use hookgate_worker::hosted::preview::{Audience, Previewer};
+use hookgate_worker::preview::{Audience, Previewer};
 
 use super::admin_client::{AdminClientError, Result};
 

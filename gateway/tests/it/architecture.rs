@@ -328,6 +328,9 @@ fn the_service_the_pipeline_the_api_and_the_worker_log_only_with_documented_targ
         "api",
         "parking",
         "destinations",
+        "recovery",
+        "replay",
+        "outbox_relay",
     ] {
         for module in modules(&crates()[&format!("hookgate_{name}")]) {
             assert!(

@@ -1,17 +1,18 @@
 //! Reads a tenant that the management API defines, with the code that reads the tenants of the file.
 
+mod section;
+
 use std::collections::BTreeSet;
 use std::io;
 use std::mem::take;
 use std::path::Path;
 
 use hookgate_api::{ControlSettings, Location, RouteCoverage, TenantConfig};
-use hookgate_config::document::Document;
 use hookgate_config::problem::KeyPath;
 use hookgate_config::watch::read_regular;
 use hookgate_ingest::tenants::Source;
-use hookgate_worker::hosted::preview::{Audience, Previewer};
-use hookgate_worker::hosted::{KeptParts, SourceRules, TenantPlan, tables};
+use hookgate_worker::hosted::{KeptParts, SourceRules, TenantPlan};
+use hookgate_worker::preview::{Audience, Previewer};
 
 use super::accounts::{self, AccountHolder};
 use super::aws_environment::AwsEnvironment;
@@ -19,8 +20,9 @@ use super::problem::{Problem, Problems};
 use super::secret::{Environment, ProcessEnvironment};
 use super::settings::{Settings, SourceSettings};
 use super::sources::unavailable_source;
-use super::worker::ReceivedSource;
-use super::{Config, LoadedConfig, validate, worker};
+use super::worker_parts::{ReceivedSource, routed_sources, unsearchable_warnings};
+use super::{Config, LoadedConfig, validate};
+use crate::worker::file as tables;
 
 /// This process's environment, with the secrets of one tenant.
 pub struct TenantEnvironment<'a>(pub &'a TenantConfig);
@@ -130,13 +132,14 @@ impl LoadedConfig {
         Ok(database.or_else(|| Some(Location::Directory(api.directory.clone()))))
     }
 
-    /// Parses and validates a tenant as if the file had it.
+    /// Validates a tenant as if the file had it.
     pub fn api_tenant(&self, tenant: &TenantConfig) -> ApiTenant {
         let mut problems = self.problems.none();
-        let mut config: Config = Document::parse(&tenant.text, &mut problems)
-            .map(|(_, config)| config)
-            .unwrap_or_default();
-        let tenant_table = config.tenants.entry(tenant.name.clone()).or_default();
+        let mut config = Config::default();
+        let tenant_table = config
+            .tenants
+            .entry(tenant.name.clone())
+            .or_insert(section::read(&tenant.name, &tenant.section, &mut problems));
         let delivery = tenant_table.take_delivery();
         let limits = self
             .settings
@@ -201,7 +204,7 @@ impl LoadedConfig {
         let tenant = self.api_tenant(config);
         // The API shows a tenant of the file without some of its keys, so its errors mean nothing.
         let received = received_sources(config);
-        let sources = worker::routed_sources(
+        let sources = routed_sources(
             &tenant.sources,
             &received,
             &tenant.source_rules,
@@ -219,7 +222,7 @@ impl LoadedConfig {
     /// Builds a tenant's destinations and routes, and adds their problems to its own.
     pub fn tenant_plan(&self, config: &TenantConfig, tenant: &mut ApiTenant) -> TenantPlan {
         let received = received_sources(config);
-        let sources = worker::routed_sources(
+        let sources = routed_sources(
             &tenant.sources,
             &received,
             &tenant.source_rules,
@@ -241,7 +244,7 @@ impl LoadedConfig {
         let mut problems = tenant.problems.none();
         problems.add_all(found);
         problems.add_all(loops);
-        problems.add_all(worker::unsearchable_warnings(&tenant.sources, sections).collect());
+        problems.add_all(unsearchable_warnings(&tenant.sources, sections).collect());
         tenant.problems.extend_new(problems);
         plan.with_sources(SourceRules {
             admin_only: config.admin_only_sources.clone(),

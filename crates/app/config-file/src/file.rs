@@ -8,7 +8,6 @@ use hookgate_config::document::Shape;
 use hookgate_config::schema::{LimitsTable, Source, WrittenAccount};
 use hookgate_config::units;
 use hookgate_ingest::sender::ForwardedHeader;
-use hookgate_worker::hosted::tables;
 use serde::Deserialize;
 use units::{Rate, Size, Time};
 
@@ -18,6 +17,7 @@ use super::queue::Queue;
 use super::secret::SecretRef;
 use super::store::Store;
 use super::tls_sections::{Acme, Certificate};
+use crate::worker::file as tables;
 
 /// The root of the configuration file.
 #[derive(Default, Deserialize)]

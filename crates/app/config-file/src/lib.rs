@@ -46,7 +46,8 @@ mod tests;
 pub mod tls;
 mod tls_sections;
 mod validate;
-mod worker;
+pub mod worker;
+mod worker_parts;
 
 use std::path::{Path, PathBuf};
 
@@ -60,7 +61,7 @@ pub use policy::describe_identity_rule;
 pub use problem::{Problem, Problems, Severity};
 use secret::{Environment, SecretRefs};
 pub use settings::{Role, Settings};
-pub use worker::{WorkerDatabaseQueue, WorkerParts};
+pub use worker_parts::{WorkerDatabaseQueue, WorkerParts};
 
 /// A parsed configuration, together with the problems found in it.
 pub struct LoadedConfig {

@@ -17,7 +17,6 @@ use hookgate_ingest::pipeline::Timing;
 use hookgate_interfaces::inspect::Retention;
 use hookgate_interfaces::queue::consume::{LimitsFrom, QueuePolicy};
 use hookgate_message::{MAX_MESSAGE, Name};
-use hookgate_worker::hosted::WorkerSections;
 use postgres::PostgresQueue;
 pub use postgres::PostgresQueueSettings;
 use serde::Deserialize;
@@ -28,6 +27,7 @@ use super::problem::{KeyPath, Problem, Problems};
 use super::secret::SecretRef;
 use super::store::StoreKind;
 use super::units::{Size, Time};
+use crate::worker::sections::WorkerSections;
 
 /// The default address of the consumers' listener.
 pub const DEFAULT_QUEUE_LISTEN: &str = "127.0.0.1:9324";

@@ -20,16 +20,16 @@ const GATEWAY_SOURCE_CODE: &str = concat!(
 );
 
 const WORKER_SOURCE_CODE: &str = concat!(
-    include_str!("../../../deliver/worker/src/config/file.rs"),
+    include_str!("worker/file.rs"),
     include_str!("../../../base/config/src/schema/credentials.rs"),
     include_str!("../../../base/config/src/schema/destination.rs"),
-    include_str!("../../../deliver/worker/src/config/file/history.rs"),
+    include_str!("worker/file/history.rs"),
     include_str!("../../../base/config/src/schema/kafka.rs"),
     include_str!("../../../base/config/src/schema/merge.rs"),
     include_str!("../../../base/config/src/schema/reshape.rs"),
     include_str!("../../../base/config/src/schema/route.rs"),
-    include_str!("../../../deliver/worker/src/config/file/payloads.rs"),
-    include_str!("../../../deliver/worker/src/config/relay/file.rs")
+    include_str!("worker/file/payloads.rs"),
+    include_str!("worker/relay/file.rs")
 );
 
 /// The worker's tables in `hookgate.toml`, each with the name of its struct in [`WORKER_SOURCE_CODE`].

@@ -4,13 +4,13 @@ use std::path::Path;
 
 use hookgate_net::address::connectable;
 use hookgate_worker::hosted::LocalStores;
-use hookgate_worker::hosted::tables::Parking;
 
 use super::LoadedConfig;
 use super::limits::warn_of_separate_file;
 use super::listen::ConsumerSettings;
 use super::problem::{KeyPath, Problem, Severity};
 use super::settings::{PluginDirectory, QueueSettings, Role, Settings, StoreSettings, WorkerQueue};
+use crate::worker::file::Parking;
 
 impl LoadedConfig {
     /// Removes the settings that `role` does not use, and adds the problems that depend on the role.

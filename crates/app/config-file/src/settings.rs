@@ -3,7 +3,7 @@
 //! Paths are absolute or relative to the working directory, times are `Duration`s, and the constraints between values
 //! have been validated.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -21,7 +21,7 @@ use hookgate_ingest::sender::TrustedProxies;
 use hookgate_ingest::tenants::{SourceHistory, TenantLimits};
 use hookgate_interfaces::queue::consume::QueuePolicy;
 use hookgate_message::Name;
-use hookgate_net::proxy::Proxy;
+use hookgate_net::fetch::FetchSettings;
 use hookgate_payloads::PayloadLocation;
 use hookgate_plugin_host::SandboxLimits;
 use hookgate_plugin_host::keys::HostPattern;
@@ -29,7 +29,6 @@ use hookgate_plugin_host::ordering::KeyLocator;
 use hookgate_process::admin::TokenDirectories;
 use hookgate_providers::registry::PinnedDigests;
 use hookgate_tls::acme::AcmeSettings;
-use hookgate_worker::hosted::{NamedDatabase, WorkerSections};
 
 use super::api::ApiSettings;
 use super::listen::ConsumerSettings;
@@ -39,6 +38,8 @@ use super::secret::{Environment, SecretMap, SecretRef};
 use super::senders::SenderSettings;
 pub use super::store::{RedisServers, StoreSettings};
 use super::tls::{CertificateSettings, TlsListener};
+use crate::worker::database::NamedDatabase;
+use crate::worker::sections::WorkerSections;
 
 /// The default for a signature's `max_age` and `max_future`.
 pub(super) const DEFAULT_TIME_TOLERANCE: Duration = Duration::from_mins(5);
@@ -384,17 +385,6 @@ impl Settings {
         sections.dedup();
         sections
     }
-}
-
-/// The settings for fetching keys and certificates from providers.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct FetchSettings {
-    /// A file with the certificate authorities to trust. If `None`, the system's are used.
-    pub certificate_authorities: Option<PathBuf>,
-    /// Addresses to use instead of DNS, by lowercase host name.
-    pub addresses: HashMap<String, SocketAddr>,
-    /// The forward proxy, if any.
-    pub proxy: Option<Proxy>,
 }
 
 /// The settings of the claim store and the queue.

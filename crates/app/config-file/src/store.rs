@@ -10,7 +10,6 @@ use std::path::{Path, PathBuf};
 use hookgate_aws::dynamodb::DynamoSettings;
 use hookgate_ingest::pipeline::Timing;
 use hookgate_redis::{RedisSettings, RedisTimeouts};
-use hookgate_worker::hosted::NamedDatabase;
 use serde::Deserialize;
 
 use super::aws::Aws;
@@ -18,6 +17,7 @@ use super::data_directory;
 use super::problem::{KeyPath, Problem, Problems};
 use super::secret::SecretRef;
 use super::units::Ttl;
+use crate::worker::database::NamedDatabase;
 
 /// The claim store, which keeps a record (a claim) of each event in order to detect duplicates.
 #[derive(Debug, Deserialize)]

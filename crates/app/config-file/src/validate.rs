@@ -13,18 +13,19 @@ use std::time::Duration;
 
 use data_encoding::HEXLOWER_PERMISSIVE;
 use hookgate_aws_client::AwsSettings;
+use hookgate_net::fetch::FetchSettings;
 use hookgate_payloads::PayloadLocation;
 use hookgate_plugin_host::SandboxLimits;
 use hookgate_process::admin::TokenDirectories;
 use hookgate_providers::registry::PinnedDigests;
-use hookgate_worker::hosted::tables::Payloads;
 
 use super::problem::{KeyPath, Problem, Problems, nearest_name_hint};
 use super::settings::{
-    FetchSettings, PluginDirectory, Role, Settings, SourceSettings, WorkerQueue, WorkerSettings,
+    PluginDirectory, Role, Settings, SourceSettings, WorkerQueue, WorkerSettings,
 };
 use super::units::Ttl;
-use super::{Config, limits, listen, senders, sizes, tls, worker};
+use super::{Config, limits, listen, senders, sizes, tls};
+use crate::worker::file::Payloads;
 
 /// Validates the configuration and returns its settings. The settings must not be used if an error was added to
 /// `problems`.
@@ -121,7 +122,7 @@ fn validate_across_sections(config: &Config, settings: &Settings, problems: &mut
     }
     validate_related_settings(settings, problems);
     api::validate_related_settings(settings, problems);
-    worker::validate(settings, problems);
+    crate::worker_parts::validate(settings, problems);
 }
 
 /// Validates the sources and limits in `config`, which has only a tenant of the management API. The defaults come from `settings`.

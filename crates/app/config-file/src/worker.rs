@@ -1,461 +1,244 @@
-//! Passes the worker's sections of the file to the crate `hookgate-worker`, and connects them with the sources and the queue.
+//! Validates the worker's sections of `hookgate.toml` and a relay's file, and reports all problems together.
+//!
+//! Unknown keys are errors, and durations and sizes include a unit. Secrets are given as references (`env:`, `file:`,
+//! `secretsmanager:` or `ssm:`), never inline. Relative paths are resolved against the file's directory.
 
-use std::collections::{BTreeMap, HashMap};
-use std::mem::take;
-use std::path::Path;
-use std::sync::Arc;
-use std::time::Duration;
+pub(crate) mod coverage;
+pub mod database;
+mod destination;
+mod destinations;
+pub(crate) mod file;
+pub mod history;
+mod http;
+mod kafka;
+pub(crate) mod loader;
+mod merge;
+mod pattern_lint;
+pub(crate) mod preview;
+#[cfg(test)]
+mod reference;
+pub mod relay;
+mod reshape;
+mod route_change;
+mod routes;
+pub mod sections;
+pub(crate) mod tenant;
+#[cfg(test)]
+mod tests;
 
-use hookgate_aws::broker::QueueSettings as RemoteQueue;
-use hookgate_aws::sqs::SeparateQueue;
+use std::collections::HashSet;
+
+use file::{ParsedSections, Retry, WorkerTable};
 use hookgate_aws_client::client::AccessKey;
-use hookgate_history::HistorySettings;
-use hookgate_interfaces::queue::consume::{QueueId, QueuePolicy};
-use hookgate_message::Name;
+use hookgate_config::problem::{KeyPath, Problem};
+use hookgate_config::secret::{ProcessEnvironment, SecretRef};
+use hookgate_engine::limits::Limits;
+use hookgate_history::Location;
+use hookgate_net::proxy;
 use hookgate_net::proxy::Proxy;
-use hookgate_postgres::PostgresQueue;
-use hookgate_postgres_client::DatabaseSettings;
-use hookgate_providers::registry::Registry;
-use hookgate_providers::transforms;
-use hookgate_worker::hosted::{
-    ApiUse, NamedDatabase, ParsedSections, RemoteQueues, RoutedSource, SourceRules, WorkerPlan,
-    WorkerSections,
-};
+use hookgate_parking::any::ParkingSettings;
+use hookgate_parking::dynamodb::TableSettings;
+use hookgate_policy::backoff::Backoff;
+use hookgate_postgres_client::{DatabaseSettings, Purpose};
+use hookgate_worker::bounds;
+use loader::Loader;
 
-use super::problem::{KeyPath, Problem, Problems};
-use super::secret::{Environment, SecretRef};
-use super::settings::{QueueSettings, Settings, SourceSettings, WorkerQueue, WorkerSettings};
-use super::{Config, LoadedConfig};
+const NO_DATABASES: &str = "no databases are configured\n\
+    hint: add [databases.NAME] with a `url`, or specify a database with `--to URL`";
 
-impl WorkerSettings {
-    /// Moves the worker's sections out of `config`.
-    pub(super) fn take(config: &mut Config, directory: &Path, aws_proxy: Option<Proxy>) -> Self {
-        let sources = config.tenants.values().flat_map(|tenant| &tenant.sources);
-        let shared_sources = sources
-            .filter(|(_, source)| {
-                source
-                    .account
-                    .as_ref()
-                    .is_some_and(|at| !at.trim().is_empty())
-            })
-            .map(|(name, _)| name.clone())
-            .collect();
-        let tenants = config.tenants.iter_mut();
-        let tenants = tenants.map(|(name, tenant)| (name.clone(), tenant.take_delivery()));
-        let admin_listen = config.worker.admin_listen;
-        let sqs = &config.queue.sqs;
-        let parsed = ParsedSections {
-            queues: sqs
-                .separate
-                .values()
-                .flat_map(|queue| &queue.url)
-                .chain(&sqs.url)
-                .cloned()
-                .collect(),
-            claims_database: config.store.database_in_use().cloned(),
-            queue_database: config.queue.database_in_use().cloned(),
-            is_api_tenant: false,
-            programs: Some(transforms::loader(
-                config
-                    .plugins
-                    .cache
-                    .as_ref()
-                    .map(|cache| directory.join(cache)),
-                config.plugins.runtimes,
-            )),
-            tenants: tenants.collect(),
-            shared_sources,
-            worker: take(&mut config.worker),
-            retry: take(&mut config.retry),
-            limit_scope: config.limits.scope.unwrap_or_default(),
-            parking: take(&mut config.parking),
-            horizon: take(&mut config.horizon),
-            history: config.history.take(),
-            databases: take(&mut config.databases),
-            destinations: take(&mut config.destinations),
-            routes: take(&mut config.routes),
-            api: config.api.as_ref().map(|api| ApiUse {
-                database: api.database.clone(),
-                has_destinations: api.destinations,
-            }),
-        };
-        let sections = WorkerSections::new(parsed, directory, aws_proxy);
-        Self {
-            secrets: sections.references(),
-            parking_secrets: Vec::new(),
-            history_secrets: sections.history_references(),
-            sections: Arc::new(sections),
-            admin_listen,
-        }
+/// Returns a note if an HTTP destination ignores a proxy in the environment.
+fn ignored_proxy_note(file: &ParsedSections) -> Option<Problem> {
+    let direct_destination = file
+        .all_destinations()
+        .find(|to| to.section.url.is_some() && to.section.proxy.is_none())?;
+    proxy::ignored_variables(direct_destination.at.then("proxy"), &ProcessEnvironment)
+}
+
+fn read_limits(worker: &WorkerTable, loader: &mut Loader<'_>) -> Limits {
+    let limits = Limits {
+        max_in_flight: worker.max_in_flight,
+        max_bytes: worker.max_bytes.0,
+        visibility: worker.visibility,
+        drain: worker.drain,
+    };
+    for (key, message) in bounds::limits(&limits) {
+        loader.reject(KeyPath::new(&["worker", key]), message);
+    }
+    limits
+}
+
+fn read_backoff(retry: &Retry, loader: &mut Loader<'_>) -> Backoff {
+    loader.reject(
+        KeyPath::new(&["retry", "attempts"]),
+        bounds::check_not_zero(&retry.attempts()),
+    );
+    loader.reject(
+        KeyPath::new(&["retry", "max_age"]),
+        retry.max_age.as_ref().and_then(bounds::check_not_zero),
+    );
+    Backoff {
+        attempts: retry.attempts(),
+        first: retry.first,
+        most: retry.most,
     }
 }
 
-impl WorkerQueue {
-    /// Returns the separate queues. Unlike the gateway's settings, this has them in every role.
-    pub fn separate_queues(&self) -> &[SeparateQueue] {
-        match self {
-            Self::Sqs { separate, .. } => separate,
-            Self::Local | Self::Postgres(_) | Self::Listener { .. } => &[],
-        }
-    }
-
-    /// Returns references to the secrets with which the queue is reached.
-    pub fn references(&self) -> &[SecretRef] {
-        match self {
-            Self::Listener { secret, .. } => std::slice::from_ref(secret),
-            Self::Postgres(queue) => queue.database.references(),
-            Self::Local | Self::Sqs { .. } => &[],
-        }
-    }
-
-    /// Returns the queue's database, if it is in PostgreSQL.
-    pub fn database(&self) -> Option<&NamedDatabase> {
-        match self {
-            Self::Postgres(queue) => Some(&queue.database),
-            Self::Local | Self::Sqs { .. } | Self::Listener { .. } => None,
-        }
-    }
-
-    /// Returns whether the queue is an external service, which processes on several machines can share.
-    pub fn is_remote(&self) -> bool {
-        match self {
-            Self::Sqs { .. } | Self::Postgres(_) => true,
-            Self::Local | Self::Listener { .. } => false,
-        }
-    }
-
-    /// Returns how a worker in the gateway's process reaches `queue`.
-    pub(super) fn new(queue: &QueueSettings, sections: &WorkerSections) -> Self {
-        match queue {
-            QueueSettings::Sqs(sqs) => Self::Sqs {
-                url: sqs.url.clone(),
-                dead_letters: sections.dead_letters().map(str::to_owned),
-                separate: sqs.separate.clone(),
-                aws: sqs.aws.clone(),
-            },
-            QueueSettings::Postgres(queue) => Self::Postgres(queue.clone()),
-            QueueSettings::Store | QueueSettings::Embedded { .. } | QueueSettings::Memory => {
-                Self::Local
-            }
-        }
-    }
+/// What a configuration gives `migrate` to work on.
+#[derive(Default)]
+pub struct MigrationTargets {
+    /// The databases with their names.
+    pub databases: Vec<(String, DatabaseSettings)>,
+    /// The parking store. A relay has none.
+    pub parking: Option<ParkingSettings>,
+    /// The control store, if it is in a database.
+    pub control: Option<Location>,
+    /// The history, if it is in a database.
+    pub history: Option<Location>,
+    /// The value of `aws.proxy`.
+    pub proxy: Option<Proxy>,
 }
 
-/// Returns whether the events of a built-in provider have a type only if the source says where it is.
-fn needs_type_option(registry: &Registry, plugin: &str) -> bool {
-    let mut options = registry
-        .manifest(plugin)
-        .into_iter()
-        .flat_map(|manifest| manifest.options);
-    options.any(|option| option.name == "type" && option.default.is_none())
-}
-
-/// Returns the sources to compare with the routes. After an error there are none, because sources or routes may be missing,
-/// and warnings about them would only be consequences.
-pub(super) fn routed_sources<'a>(
-    sources: &'a [SourceSettings],
-    received: &'a [ReceivedSource<'a>],
-    rules: &SourceRules,
-    problems: &Problems,
-) -> Vec<RoutedSource<'a>> {
-    if problems.has_errors() {
-        return Vec::new();
+fn migration_targets(file: &ParsedSections, loader: &mut Loader<'_>) -> Option<MigrationTargets> {
+    if file.databases.is_empty() && file.parking.table.is_none() {
+        loader.error(KeyPath::new(&["databases"]), NO_DATABASES);
     }
-    let registry = Registry::default();
-    let mut known = HashMap::new();
-    let routed = sources.iter().map(|source| RoutedSource {
-        tenant: source.tenant.as_str(),
-        name: source.name.as_str(),
-        is_namesake: rules.is_namesake(source.name.as_str()),
-        plugin: &source.plugin,
-        has_types: source.options.contains_key("type")
-            || !*known
-                .entry(&source.plugin)
-                .or_insert_with(|| needs_type_option(&registry, &source.plugin)),
-        keeps_signature: source.keep_signature,
-        at: source.path(),
+    let mut databases = read_databases(file, loader);
+    let parking = if databases.len() == file.databases.len() {
+        Some(read_parking(file, loader)?)
+    } else {
+        None
+    };
+    // The history and the control store create their own schemas, and their roles may not be allowed to create another.
+    let history_database = file
+        .history
+        .as_ref()
+        .and_then(|history| history.database.as_ref());
+    let api_database = file.api.as_ref().and_then(|api| api.database.as_ref());
+    databases.retain(|(name, _)| {
+        ![history_database, api_database].contains(&Some(name))
+            || databases_with_schema(file).any(|used| used == name)
     });
-    routed
-        .chain(received.iter().map(ReceivedSource::to_routed_source))
-        .collect()
+    // An unusable database has been reported.
+    let mut location = |name: Option<&String>, suffix, section| {
+        let name = name.filter(|_| parking.is_some())?;
+        let at = KeyPath::new(&[section, "database"]);
+        database::store_location(file, name, (suffix, Purpose::Other), &at, loader)
+    };
+    Some(MigrationTargets {
+        control: location(api_database, "control", "api"),
+        history: location(history_database, "history", "history"),
+        databases,
+        parking,
+        proxy: loader.aws.proxy.clone(),
+    })
 }
 
-/// A shared source as a tenant with accounts at it sees it.
-pub(super) struct ReceivedSource<'a> {
-    pub tenant: &'a str,
-    /// The source as `OWNER/SOURCE`.
-    pub path: String,
-    pub name: Name,
-    pub plugin: &'a str,
+fn read_databases(
+    file: &ParsedSections,
+    loader: &mut Loader<'_>,
+) -> Vec<(String, DatabaseSettings)> {
+    let databases = file.databases.iter().filter_map(|(name, section)| {
+        Some((
+            name.clone(),
+            database::read(name, section, &file.horizon, loader)?,
+        ))
+    });
+    databases.collect()
 }
 
-impl<'a> ReceivedSource<'a> {
-    /// Returns `None` for the source's owner, which knows it by its own name.
-    pub(super) fn new(tenant: &'a str, path: String, plugin: &'a str) -> Option<Self> {
-        let is_owner = path.split('/').next() == Some(tenant);
-        Some(Self {
-            name: crate::accounts::shared_name(&path).filter(|_| !is_owner)?,
-            tenant,
-            path,
-            plugin,
-        })
-    }
-
-    pub(super) fn to_routed_source(&self) -> RoutedSource<'_> {
-        RoutedSource {
-            tenant: self.tenant,
-            name: self.name.as_str(),
-            is_namesake: false,
-            plugin: self.plugin,
-            has_types: true,
-            keeps_signature: false,
-            at: KeyPath::new(&["tenants", self.tenant, "accounts", &self.path]),
-        }
-    }
+/// Returns the names of the databases in which the schema of `migrate` is used.
+fn databases_with_schema(file: &ParsedSections) -> impl Iterator<Item = &String> {
+    let destination_databases = file.all_destinations().map(|to| &to.section.database);
+    destination_databases
+        .chain([
+            &file.parking.database,
+            &file.claims_database,
+            &file.queue_database,
+        ])
+        .flatten()
 }
 
-/// Returns the shared sources of the file at which its tenants have accounts.
-fn received_sources(settings: &Settings) -> Vec<ReceivedSource<'_>> {
-    let shared_sources = settings
-        .sources
-        .iter()
-        .filter(|source| source.account.is_some());
-    let shared_sources: HashMap<_, _> = shared_sources
-        .map(|source| (Name::shared(&source.tenant, &source.name), source))
+fn reject_unused(file: &ParsedSections, loader: &mut Loader<'_>) {
+    let history_database = file
+        .history
+        .as_ref()
+        .and_then(|history| history.database.as_ref());
+    let api_database = file.api.as_ref().and_then(|api| api.database.as_ref());
+    let used_databases: HashSet<_> = databases_with_schema(file)
+        .chain(history_database)
+        .chain(api_database)
         .collect();
-    let mut sources = Vec::new();
-    for holder in settings.accounts.iter() {
-        for source in holder
-            .accounts
+    // If a database name is misspelled, do not also report the intended database as unused.
+    if used_databases
+        .iter()
+        .all(|name| file.databases.contains_key(*name))
+    {
+        for name in file
+            .databases
             .keys()
-            .filter_map(|name| shared_sources.get(name))
+            .filter(|name| !used_databases.contains(name))
         {
-            let path = format!("{}/{}", source.tenant, source.name);
-            sources.extend(ReceivedSource::new(
-                holder.tenant.as_str(),
-                path,
-                &source.plugin,
-            ));
+            let message = "this database is not used\n\
+                hint: refer to it with `database` in another section, or remove it";
+            loader.error(KeyPath::new(&["databases", name]), message);
         }
     }
-    sources
 }
 
-/// Warns of each source that has `search` although there is no history.
-pub(super) fn unsearchable_warnings(
-    sources: &[SourceSettings],
-    sections: &WorkerSections,
-) -> impl Iterator<Item = Problem> {
-    let searchable_sources = sources
-        .iter()
-        .filter(|source| !source.history.fields.is_empty() && !sections.has_history());
-    searchable_sources.map(|source| {
-        Problem::warning(
-            source.path().then("search"),
-            "this key has no effect without a history",
-        )
-        .hint("add a [history] section")
-    })
-}
-
-/// Adds the problems of the worker's sections that can be found without secrets.
-pub(super) fn validate(settings: &Settings, problems: &mut Problems) {
-    let sections = &settings.worker.sections;
-    let received = received_sources(settings);
-    // No token can change a source of the file.
-    let rules = SourceRules::default();
-    let sources = routed_sources(&settings.sources, &received, &rules, problems);
-    let mut worker_problems = problems.none();
-    worker_problems.add_all(sections.validate(&sources));
-    // A queue whose database is not defined has been reported, and is replaced by one in memory.
-    let is_defined =
-        !problems.has_errors_in(&["queue"]) && !worker_problems.has_errors_in(&["queue"]);
-    if sections.delivers() && settings.backend.queue == QueueSettings::Memory && is_defined {
-        let message = "the worker cannot read an in-memory queue\nhint: remove this key to use the embedded queue";
-        worker_problems.add(Problem::error(KeyPath::new(&["queue", "kind"]), message));
+fn read_parking(file: &ParsedSections, loader: &mut Loader<'_>) -> Option<ParkingSettings> {
+    let section = &file.parking;
+    let key_path = |key| KeyPath::new(&["parking", key]);
+    if section.database.is_some() && (section.path.is_some() || section.table.is_some()) {
+        let message = "this key cannot be combined with `parking.path` or `parking.table`\n\
+            hint: set only one of the three keys";
+        loader.error(key_path("database"), message);
     }
-    if sections.dead_letters().is_some() && !matches!(settings.backend.queue, QueueSettings::Sqs(_))
-    {
-        let message =
-            "this key is ignored, because the dead letters of this kind of queue are always parked";
-        worker_problems.add(Problem::warning(
-            KeyPath::new(&["worker", "dead_letters"]),
-            message,
-        ));
-    }
-    worker_problems.add_all(crate::loops::loop_warnings(
-        settings,
-        &settings.sources,
-        sections.destination_urls(),
-    ));
-    worker_problems.add_all(unsearchable_warnings(&settings.sources, sections).collect());
-    problems.extend_new(worker_problems);
-}
-
-/// A worker's plan, and its queues unless it reads the embedded queue directly.
-pub struct WorkerParts {
-    /// The destinations, routes, limits and parking store.
-    pub plan: WorkerPlan,
-    /// The queues, if they are reached with the SQS protocol.
-    pub queues: Option<RemoteQueues>,
-    /// The queue, if it is in PostgreSQL.
-    pub database_queue: Option<WorkerDatabaseQueue>,
-    /// Whether `[queue.listen]` opens the queue to other consumers.
-    pub shares_queue: bool,
-}
-
-/// A worker's queue in PostgreSQL, with the secrets of its database.
-#[derive(Clone)]
-pub struct WorkerDatabaseQueue {
-    database: DatabaseSettings,
-    /// The retention periods and the maximum number of receives.
-    pub policy: QueuePolicy,
-    window: Duration,
-}
-
-impl WorkerDatabaseQueue {
-    /// Creates the queue's client on the current Tokio runtime.
-    pub fn open(&self) -> PostgresQueue {
-        PostgresQueue::new(
-            self.database.clone(),
-            self.policy.clone(),
-            self.window,
-            None,
-        )
-    }
-}
-
-impl LoadedConfig {
-    /// Returns the settings of `[history]`, if the configuration has that section. Fails if the secrets of its database
-    /// are unusable.
-    pub fn history(
-        &self,
-        environment: &impl Environment,
-    ) -> Result<Option<HistorySettings>, Problems> {
-        self.settings
-            .worker
-            .sections
-            .history(environment)
-            .map_err(|found| {
-                let mut problems = self.problems.none();
-                problems.add_all(found);
-                self.with_line_numbers(problems)
-            })
-    }
-
-    /// Reads the worker's secrets and builds its destinations. Returns `None` and an error if the secrets of its queue
-    /// or parking store are unusable. Other errors concern single destinations, whose events then wait.
-    pub fn worker(&self, environment: &impl Environment) -> (Option<WorkerParts>, Problems) {
-        let (plan, found) = self.settings.worker.sections.plan(environment);
-        let mut problems = self.problems.none();
-        problems.add_all(found);
-        let worker_parts = plan.and_then(|plan| {
-            let queues = self.remote_queues(plan.visibility(), environment, &mut problems);
-            let queues = queues.map_err(|problem| problems.add(problem)).ok()?;
-            let database_queue = self.database_queue(environment);
-            Some(WorkerParts {
-                database_queue: database_queue
-                    .map_err(|problem| problems.add(problem))
-                    .ok()?,
-                plan: plan.with_payloads(self.settings.payload_location(environment)),
-                queues,
-                shares_queue: self.settings.consumers.is_some()
-                    || matches!(self.settings.worker_queue, WorkerQueue::Listener { .. }),
-            })
-        });
-        (worker_parts, self.with_line_numbers(problems))
-    }
-
-    fn database_queue(
-        &self,
-        environment: &impl Environment,
-    ) -> Result<Option<WorkerDatabaseQueue>, Problem> {
-        let WorkerQueue::Postgres(queue) = &self.settings.worker_queue else {
-            return Ok(None);
-        };
-        let error = |message| Problem::error(KeyPath::new(&["queue", "database"]), message);
-        Ok(Some(WorkerDatabaseQueue {
-            database: queue.database.settings(environment).map_err(error)?,
-            policy: queue.policy.clone(),
-            window: self.settings.timing.window,
-        }))
-    }
-
-    fn remote_queues(
-        &self,
-        visibility: Duration,
-        environment: &impl Environment,
-        problems: &mut Problems,
-    ) -> Result<Option<RemoteQueues>, Problem> {
-        Ok(match &self.settings.worker_queue {
-            WorkerQueue::Local | WorkerQueue::Postgres(_) => None,
-            WorkerQueue::Sqs {
-                url,
-                dead_letters,
-                separate,
-                aws,
-            } => {
-                let queue = |url: &str| {
-                    let region = aws
-                        .region
-                        .clone()
-                        .or_else(|| RemoteQueue::ambient_region(url));
-                    RemoteQueue::at(url, visibility).with(region, aws.endpoint.clone())
-                };
-                Some(RemoteQueues {
-                    events: queue(url),
-                    dead_letters: dead_letters.as_deref().map(queue),
-                    separate: separate
-                        .iter()
-                        .map(|separate| {
-                            let dead_letters = separate.dead_letters.as_deref().map(queue);
-                            (separate.name.clone(), (queue(&separate.url), dead_letters))
-                        })
-                        .collect(),
-                    key: None,
-                    proxy: aws.proxy.clone(),
-                })
+    let Some(table) = &section.table else {
+        for (key, value) in [("region", &section.region), ("endpoint", &section.endpoint)] {
+            if value.is_some() {
+                loader.error(key_path(key), "this key requires `parking.table`");
             }
-            WorkerQueue::Listener {
-                origin,
-                key_id,
-                secret,
-                ..
-            } => {
-                let queue = |id: QueueId| {
-                    RemoteQueue::at(&format!("{origin}/000000000000/{}", id.name()), visibility)
-                };
-                Some(RemoteQueues {
-                    events: queue(QueueId::Events),
-                    dead_letters: Some(queue(QueueId::Dead)),
-                    separate: BTreeMap::new(),
-                    key: Some(access_key(key_id, secret, environment, problems)?),
-                    proxy: None,
-                })
-            }
-        })
+        }
+        if let Some(name) = &section.database {
+            return database::read_by_name(file, name, key_path("database"), loader)
+                .map(ParkingSettings::Database);
+        }
+        return section
+            .directory(loader.directory)
+            .map(ParkingSettings::File);
+    };
+    if section.path.is_some() {
+        let message = "this key cannot be combined with `parking.path`\n\
+            hint: keep `path` for a single worker, or `table` for a store that several workers share";
+        loader.error(key_path("table"), message);
     }
+    if table.is_empty() {
+        loader.error(key_path("table"), "the table name must not be empty");
+    }
+    Some(ParkingSettings::Table(TableSettings {
+        table: table.clone(),
+        region: section.region.clone(),
+        endpoint: section.endpoint.clone(),
+    }))
 }
 
-fn access_key(
-    id: &str,
-    secret: &SecretRef,
-    environment: &impl Environment,
-    problems: &mut Problems,
-) -> Result<AccessKey, Problem> {
-    let path = KeyPath::new(&["queue", "listen", "access_keys", id]);
-    let error = |message: String| Problem::error(path.clone(), message);
-    let value = secret.read(environment).map_err(error)?.verbatim();
-    if let Some(oddity) = value.lint_warning() {
-        problems.add(Problem::warning(
-            path.clone(),
-            format!("{secret} looks wrong: {oddity}"),
-        ));
-    }
-    let text =
-        str::from_utf8(value.expose()).map_err(|_| error(format!("{secret} is not UTF-8 text")))?;
-    Ok(AccessKey {
-        id: id.to_owned(),
-        secret: text.to_owned().into(),
-    })
+/// Reads the `access_key` and `secret` keys of a TOML table.
+fn read_access_key(
+    table: &KeyPath,
+    id: Option<&str>,
+    secret: Option<&SecretRef>,
+    loader: &mut Loader<'_>,
+) -> Option<AccessKey> {
+    let key_path = |key| table.then(key);
+    let (missing, provided) = match (id, secret) {
+        (None, None) => return None,
+        (Some(id), Some(secret)) => return loader.access_key(&key_path("secret"), id, secret),
+        (Some(_), None) => ("secret", "access_key"),
+        (None, Some(_)) => ("access_key", "secret"),
+    };
+    loader.error(
+        key_path(missing),
+        format!("this key is required when `{provided}` is set"),
+    );
+    None
 }

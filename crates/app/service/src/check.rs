@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use hookgate_config_file::aws_environment::{AwsEnvironment, OFFLINE_ERROR};
 use hookgate_config_file::problem::KeyPath;
+use hookgate_config_file::worker::history::check_history;
 use hookgate_config_file::{LoadedConfig, Problem, Problems, Role, Severity, WorkerParts};
 use hookgate_history::HistorySettings;
 use hookgate_ingest::tenants::Tenants;
@@ -22,7 +23,6 @@ use hookgate_process::clock::{SharedClock, SystemClock};
 use hookgate_providers::registry::Registry;
 use hookgate_repair::damage;
 use hookgate_telemetry::{SharedTelemetry, Telemetry};
-use hookgate_worker::hosted::check_history;
 use tokio::time::timeout;
 
 use super::backends::Backends;

@@ -20,8 +20,8 @@ pub mod preview;
 mod problems;
 mod process_limits;
 mod rate_sharing;
-mod recover;
 mod rejecting;
+pub mod relay;
 mod reload;
 mod serving;
 mod silence;
@@ -29,6 +29,7 @@ mod start;
 pub mod stores;
 mod unused_bodies;
 mod usage;
+mod watcher;
 mod worker;
 
 use std::fmt::Display;

@@ -2,7 +2,7 @@
 
 use data_encoding::BASE64;
 use hookgate_api::{DestinationPreview, EventPreview, RequestPreview, RoutePreview, TenantConfig};
-use hookgate_worker::hosted::preview as worker;
+use hookgate_worker::preview as worker;
 
 /// `config` is `None` for a tenant of the file. Bodies are truncated to `max_body` bytes.
 pub fn describe(

@@ -15,7 +15,7 @@ use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use hookgate_api::ControlSettings;
-use hookgate_config::watch::WatchedFiles;
+use hookgate_config::watch::{ReloadIntervals, WatchedFiles};
 use hookgate_config_file::aws_environment::AwsEnvironment;
 use hookgate_config_file::secret::SecretRef;
 use hookgate_config_file::{LoadedConfig, Settings};
@@ -26,7 +26,6 @@ use hookgate_listeners::readiness::Readiness;
 use hookgate_listeners::sqs::AccessKeys;
 use hookgate_plugin_host::Sandbox;
 use hookgate_telemetry::target;
-use hookgate_worker::watcher::{Reload, ReloadIntervals};
 use remote::AwsRefresher;
 
 use super::api::ApiService;
@@ -37,6 +36,7 @@ use super::compilers::compile;
 use super::start::{self, StartInputs};
 use super::worker::WorkerHost;
 use super::{ActiveConfig, history};
+use crate::watcher::Reload;
 
 /// The interval between attempts to fetch secrets while the gateway is not ready because they are missing.
 const SECRET_RETRY_INTERVAL: Duration = Duration::from_secs(2);

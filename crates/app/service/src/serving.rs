@@ -17,7 +17,6 @@ use hookgate_process::admin::AdminAccess;
 use hookgate_process::signals::StopSignals;
 use hookgate_telemetry::target;
 use hookgate_worker::hosted::ParkingHandle;
-use hookgate_worker::watcher;
 use tokio::net::TcpListener;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::watch;
@@ -32,6 +31,7 @@ use super::{
     Addresses, Service, ServiceError, backlog_limit, erasure, payloads, process_limits, rejecting,
     usage,
 };
+use crate::watcher;
 
 /// How long events in flight may take to finish after the gateway stops accepting deliveries. A claim that is still
 /// unsettled after that is safe to abandon.
@@ -191,11 +191,15 @@ impl Service {
                 .or_else(remote)
         };
         let fetch = || self.live.load().loaded.settings.fetch.clone();
-        let routes = super::recover::RouteReader {
-            config: Arc::clone(&self.live),
-            follower: self.api.as_ref().map(|api| api.follower.clone()),
-        };
-        super::recover::watch(&self.gateway, store, fetch, routes).await;
+        let follower = self.api.as_ref().map(|api| api.follower.clone());
+        let routes = crate::problems::routes::route_reader(Arc::clone(&self.live), follower);
+        hookgate_recovery::watch(
+            &self.gateway,
+            || store().map(|handle| handle.store()),
+            fetch,
+            routes,
+        )
+        .await;
     }
 
     /// Runs the periodic tasks until a signal arrives or the worker fails.

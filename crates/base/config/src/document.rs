@@ -18,6 +18,7 @@ use toml::de::{DeTable, DeValue, Deserializer, Error};
 use crate::problem::{KeyPath, Problem, Problems, nearest_name_hint};
 use crate::secret::Environment;
 use keys::KeyLines;
+pub use quantities::retention_warning;
 
 /// Maximum number of deserialization errors reported for one file. Each error costs another pass over the file.
 const MAX_REPORTED_ERRORS: usize = 50;
@@ -59,8 +60,7 @@ impl Document {
         Self::parse(&syntax::with_line_feeds(&text), problems)
     }
 
-    /// Like [`Self::read`], for text that is already in memory.
-    pub fn parse<T: Shape>(text: &str, problems: &mut Problems) -> Option<(Self, T)> {
+    fn parse<T: Shape>(text: &str, problems: &mut Problems) -> Option<(Self, T)> {
         let (root, errors) = DeTable::parse_recoverable(text);
         let lines = LineIndex::new(text);
         let document = Self {

@@ -2,7 +2,7 @@
 //!
 //! Each `settings!` block defines two structs. The file's struct has parsed values, defaults and secret references. The
 //! API's struct, which needs the feature `api`, keeps values as the client wrote them, and all its fields are optional.
-//! The API converts a tenant to TOML, so the code that applies a setting reads only the file's struct.
+//! The API's struct is deserialized into the file's, so the code that applies a setting reads only the file's struct.
 //!
 //! ```text
 //! /// The description in the configuration reference. Default 32.

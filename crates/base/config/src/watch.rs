@@ -7,11 +7,22 @@
 use std::collections::BTreeMap;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use ring::digest::{SHA256, digest};
 use zeroize::Zeroizing;
 
 type FileDigest = [u8; 32];
+
+/// The intervals of the periodic steps of reloading. `None` disables a step.
+pub struct ReloadIntervals {
+    /// Between polls of the files.
+    pub poll: Option<Duration>,
+    /// Between refreshes of the secrets in AWS.
+    pub refresh: Option<Duration>,
+    /// The maximum time between two steps.
+    pub idle: Option<Duration>,
+}
 
 /// The metadata that changes when a file's content changes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

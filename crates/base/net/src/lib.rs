@@ -6,12 +6,14 @@
 //! | [`tls`] | rustls configuration for clients, and PEM parsing |
 //! | [`client`] | the outbound HTTP client |
 //! | [`proxy`] | the `proxy` setting, which selects a forward proxy for each request |
+//! | [`fetch`] | the settings of requests to providers |
 //! | [`limits`] | the limits of a listener |
 //! | [`observer`] | reports fetches of public keys |
 //! | [`forward`] | converts an event into the request that an application receives |
 
 pub mod address;
 pub mod client;
+pub mod fetch;
 pub mod forward;
 pub mod limits;
 pub mod observer;

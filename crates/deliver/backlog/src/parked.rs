@@ -254,7 +254,7 @@ fn parked_event(
 /// The events that a change has removed from backlogs, without their bodies. Each comes with the name of its backlog.
 pub type RemovedEntries = Vec<(String, Event)>;
 
-/// Implements `Parking::change` within a scope.
+/// Applies an operator's change within a scope.
 pub async fn change(
     store: Arc<dyn BacklogStore>,
     scope: ParkedScope<'_>,

@@ -21,7 +21,7 @@ use hookgate_policy::destination::{Deliver, Destination};
 use hookgate_postgres_client::{DatabaseSettings, schema_name};
 use hookgate_process::signals::StopSignals;
 use hookgate_worker::assembly::{DEFAULT_PARKING_DIRECTORY, StartError, Worker};
-use hookgate_worker::config::bounds;
+use hookgate_worker::bounds;
 use tokio_postgres::Transaction;
 use tokio_util::sync::CancellationToken;
 

@@ -60,7 +60,7 @@ pub struct AdminEndpoint {
 }
 
 /// Binds a listener and passes the bound address to `on_listening`.
-pub(crate) async fn listen(
+pub async fn listen(
     at: SocketAddr,
     on_listening: impl FnOnce(SocketAddr),
 ) -> Result<TcpListener, StartError> {
@@ -71,7 +71,7 @@ pub(crate) async fn listen(
 }
 
 /// Accepts connections and passes each request to `handler`, until the future is dropped.
-pub(crate) async fn serve<F>(
+pub async fn serve<F>(
     listener: TcpListener,
     handler: impl Fn(Request<Incoming>) -> F + Clone + Send + 'static,
 ) where
@@ -94,9 +94,6 @@ pub(crate) async fn serve<F>(
     }
 }
 
-/// The name of a worker's event source in readiness messages.
-const EVENT_SOURCE_NAME: &str = "the queue";
-
 /// The part of a destination that the admin listener reports and changes.
 pub(crate) struct ListedDestination<'a> {
     name: &'a str,
@@ -108,38 +105,49 @@ pub(crate) struct ListedDestination<'a> {
     is_refetch_suspended: Option<bool>,
 }
 
-/// Lists destinations that are never reloaded.
-pub(crate) fn list_destinations<D>(destinations: &Destinations<D>) -> Vec<ListedDestination<'_>> {
-    let all_destinations = destinations.iter();
-    all_destinations
-        .map(|(name, to)| ListedDestination {
+/// The admin endpoints of a worker or an outbox relay.
+pub struct AdminRoutes<'a> {
+    stop: &'a CancellationToken,
+    telemetry: &'a Telemetry,
+    pub(crate) destinations: Vec<ListedDestination<'a>>,
+    /// A relay has no parking store.
+    parking: Option<&'a Parking>,
+    backlog: Option<&'a BacklogRuntime>,
+    kept: Option<Arc<KeptBodies>>,
+    rules: Option<TenantRules>,
+    /// The name of the event source in readiness messages, such as "the queue".
+    source: &'static str,
+}
+
+impl<'a> AdminRoutes<'a> {
+    /// Returns the endpoints of a relay.
+    pub fn for_relay<D>(
+        stop: &'a CancellationToken,
+        telemetry: &'a Telemetry,
+        destinations: &'a Destinations<D>,
+    ) -> Self {
+        let destinations = destinations.iter().map(|(name, to)| ListedDestination {
             name,
             breaker: &to.breaker,
             stored_pause: None,
             has_metrics: true,
             has_activity: true,
             is_refetch_suspended: None,
-        })
-        .collect()
-}
+        });
+        Self {
+            stop,
+            telemetry,
+            destinations: destinations.collect(),
+            parking: None,
+            backlog: None,
+            kept: None,
+            rules: None,
+            source: "the database",
+        }
+    }
 
-/// The admin endpoints of a worker or an outbox relay.
-pub(crate) struct AdminRoutes<'a> {
-    pub stop: &'a CancellationToken,
-    pub telemetry: &'a Telemetry,
-    pub destinations: Vec<ListedDestination<'a>>,
-    /// A relay has no parking store.
-    pub parking: Option<&'a Parking>,
-    pub backlog: Option<&'a BacklogRuntime>,
-    pub kept: Option<Arc<KeptBodies>>,
-    pub rules: Option<TenantRules>,
-    /// The name of the event source in readiness messages, such as "the queue".
-    pub source: &'static str,
-}
-
-impl<'a> AdminRoutes<'a> {
     /// Returns the endpoints of a worker. `routing` is its current routing.
-    pub fn new<D: Deliver>(work: &'a Processor<D>, routing: &'a Routing<D>) -> Self {
+    pub(crate) fn new<D: Deliver>(work: &'a Processor<D>, routing: &'a Routing<D>) -> Self {
         let destinations = routing.iter().map(|(name, active)| ListedDestination {
             name,
             breaker: &active.destination.breaker,
@@ -156,7 +164,7 @@ impl<'a> AdminRoutes<'a> {
             backlog: Some(&work.backlog),
             kept: work.kept_bodies(),
             rules: Some(work.routing.retry_rules()),
-            source: EVENT_SOURCE_NAME,
+            source: "the queue",
         }
     }
 
@@ -175,7 +183,7 @@ impl<'a> AdminRoutes<'a> {
         }
     }
 
-    pub fn metrics(&self) -> String {
+    pub(crate) fn metrics(&self) -> String {
         for listed in self.destinations.iter().filter(|listed| listed.has_metrics) {
             self.telemetry.circuit(listed.name, listed.breaker);
             self.telemetry
@@ -188,7 +196,7 @@ impl<'a> AdminRoutes<'a> {
     }
 
     /// Responds to a request for `/destinations` or `/parked`. The caller has checked access.
-    pub async fn handle_command(&self, head: &Parts, body: Incoming) -> AdminResponse {
+    pub(crate) async fn handle_command(&self, head: &Parts, body: Incoming) -> AdminResponse {
         let path = head.uri.path();
         if head.method == Method::GET && path == "/destinations" {
             return self.destinations().await;

@@ -167,7 +167,7 @@ impl WorkerPlan {
 
 /// Checks a destination that is not an HTTP endpoint. Compares a database's `processed_ttl` with the queues' actual
 /// retention periods, if they are known.
-pub(crate) async fn check_destination(
+pub async fn check_destination(
     call: &ConfiguredDestination,
     at: &KeyPath,
     retentions: Option<Horizon>,

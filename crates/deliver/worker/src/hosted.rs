@@ -15,37 +15,17 @@ use http::request::Parts;
 use hyper::body::Incoming;
 pub use parking::{ParkingHandle, StoredDestination};
 use serde::{Deserialize, Serialize};
+pub use tenants::{KeptParts, TenantPlan};
 
 use crate::admin::AdminRoutes;
-pub use crate::admin::{AdminEndpoint, COMMAND_HEADER};
 pub use crate::assembly::DEFAULT_PARKING_DIRECTORY;
 pub use crate::assembly::instance::WorkerInstance;
 pub use crate::assembly::plan::{RemoteQueues, WorkerPlan};
-pub use crate::config::coverage::RoutedSource;
-pub use crate::config::database::{NamedDatabase, parse_url_flag};
-pub use crate::config::file::{ApiUse, ParsedSections};
-pub use crate::config::history::check_history;
-pub use crate::config::sections::WorkerSections;
-pub use crate::config::tenant::{KeptParts, TenantPlan};
 pub use crate::credentials::mask_credentials;
 pub use crate::error::StartError;
 pub use crate::local_stores::LocalStores;
 pub use crate::permissions::check_privileges;
 pub use crate::store_directories::StoreDirectories;
-
-/// The tables of the worker's sections.
-pub mod tables {
-    pub use crate::config::file::{
-        Database, History, Horizon, Parking, Payloads, Retry, Tenant, WorkerTable, is_worker_table,
-    };
-}
-
-/// Previews of an event's routes and requests.
-pub mod preview {
-    pub use crate::preview::{
-        Audience, DestinationPreview, Preview, Previewer, RequestPreview, RoutePreview,
-    };
-}
 
 /// A summary of a running worker.
 #[derive(Debug, Clone, Serialize, Deserialize)]

@@ -1,18 +1,14 @@
-//! Configures, assembles and operates a worker.
+//! Assembles and operates a worker: its engine, stores, admin listener, checks and previews.
 
-mod admin;
+pub mod admin;
 pub mod assembly;
-mod check;
-pub mod config;
+pub mod bounds;
+pub mod check;
 mod credentials;
 mod error;
 pub mod hosted;
 mod local_stores;
 mod permissions;
-mod preview;
-mod relay;
-pub mod relay_process;
-mod replays;
+pub mod preview;
 pub mod sample;
 mod store_directories;
-pub mod watcher;

@@ -98,21 +98,33 @@ pub struct RequestPreview {
     pub body: Vec<u8>,
 }
 
-pub(crate) struct PreviewedRoute {
+/// A route that the audience sees.
+pub struct PreviewedRoute {
+    /// Whether the route is the tenant's own.
     pub is_owned: bool,
+    /// The position among the tenant's routes, or among the global ones.
     pub index: usize,
+    /// The patterns and destinations.
     pub route: Route,
     /// The filter and its source.
     pub filter: Option<(Script, String)>,
 }
 
-pub(crate) struct PreviewedDestination {
+/// A destination that the audience sees, without its secrets.
+pub struct PreviewedDestination {
+    /// Whether the destination is the tenant's own.
     pub is_owned: bool,
+    /// `None` for other kinds of destination.
     pub http: Option<Box<Http>>,
+    /// The refetch, transform and template.
     pub reshaper: Box<Reshaper>,
+    /// The lowercase names of the headers whose values are masked.
     pub hidden_headers: Vec<String>,
+    /// Whether the URL's path is masked.
     pub hides_path: bool,
+    /// Whether the URL of a refetch is masked.
     pub hides_refetch: bool,
+    /// The reason why the destination cannot be built.
     pub error: Option<String>,
 }
 
@@ -121,12 +133,16 @@ pub(crate) struct PreviewedDestination {
 pub struct Previewer {
     /// The shared sources of all tenants, and this tenant's sources that only an admin can change.
     pub sources: SourceRules,
-    pub(crate) is_file_tenant: bool,
+    /// Whether the configuration file defines the tenant.
+    pub is_file_tenant: bool,
     /// Includes the routes that the audience does not see.
-    pub(crate) index: RouteIndex,
-    pub(crate) routes: Vec<PreviewedRoute>,
-    pub(crate) destinations: HashMap<String, PreviewedDestination>,
-    pub(crate) has_time_limit: bool,
+    pub index: RouteIndex,
+    /// The routes that the audience sees.
+    pub routes: Vec<PreviewedRoute>,
+    /// The destinations that the audience sees, by their full names.
+    pub destinations: HashMap<String, PreviewedDestination>,
+    /// Whether a preview ends after a time limit.
+    pub has_time_limit: bool,
 }
 
 /// Masks the signatures in headers before a template can copy them.

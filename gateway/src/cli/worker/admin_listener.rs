@@ -8,7 +8,7 @@ use bytes::Bytes;
 use hookgate_net::address::connectable;
 use hookgate_net::client::endpoint::Endpoint;
 use hookgate_parking::file::layout::ADMIN_FILE;
-use hookgate_worker::hosted::{AdminEndpoint, COMMAND_HEADER};
+use hookgate_worker::admin::{AdminEndpoint, COMMAND_HEADER};
 use http::header::AUTHORIZATION;
 use http::{Method, Request, StatusCode};
 use http_body_util::Full;

@@ -7,9 +7,6 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::path::Path;
 use std::sync::{Arc, Mutex};
 
-use super::migrate::MigrateOptions;
-use super::relay_config::RelayConfig;
-use crate::cli::command_error::CommandError;
 use clap::Args;
 use hookgate_api::CommandRecord;
 use hookgate_backlog::command::rerouting::TenantRules;
@@ -21,11 +18,15 @@ use hookgate_net::proxy::Proxy;
 use hookgate_parking::any::ParkingSettings;
 use hookgate_process::admin::TokenDirectories;
 use hookgate_service::stores::StorePair;
-use hookgate_worker::hosted::{AdminEndpoint, DEFAULT_PARKING_DIRECTORY, WorkerPlan};
+use hookgate_worker::admin::AdminEndpoint;
+use hookgate_worker::hosted::{DEFAULT_PARKING_DIRECTORY, WorkerPlan};
 
+use super::migrate::MigrateOptions;
+use super::relay_config::RelayConfig;
 use super::remote_parking::{self, ApiParking};
 use crate::cli::admin_client::{load_history_settings, load_running_config};
 use crate::cli::api::OptionalApi;
+use crate::cli::command_error::CommandError;
 use crate::cli::stored_tenants::Previewers;
 use crate::cli::{ConfigFile, EXIT_CONFIG, EXIT_FAILED, audit, control_store, is_consumer};
 

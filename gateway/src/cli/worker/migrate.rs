@@ -3,10 +3,10 @@
 use std::io::Write;
 
 use clap::Args;
+use hookgate_config_file::worker::MigrationTargets;
+use hookgate_config_file::worker::database::parse_url_flag;
 use hookgate_migrate::{CONTROL, HISTORY, parking};
 use hookgate_parking::any::{AnyParking, ParkingSettings};
-use hookgate_worker::config::MigrationTargets;
-use hookgate_worker::hosted::parse_url_flag;
 
 use super::runtime;
 use crate::cli::command_error::{CommandError, command_failure};

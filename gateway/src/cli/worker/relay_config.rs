@@ -5,12 +5,13 @@ use std::path::Path;
 use std::time::Duration;
 
 use hookgate_config::problem::{KeyPath, Problem, Problems};
+use hookgate_config_file::worker::MigrationTargets;
+use hookgate_config_file::worker::relay;
+use hookgate_config_file::worker::relay::reloadable::ReloadableFile;
 use hookgate_policy::log_target;
 use hookgate_process::signals::StopSignals;
-use hookgate_worker::config::relay::reloadable::ReloadableFile;
-use hookgate_worker::config::{self, MigrationTargets};
-use hookgate_worker::hosted::{AdminEndpoint, StartError};
-use hookgate_worker::relay_process;
+use hookgate_worker::admin::AdminEndpoint;
+use hookgate_worker::hosted::StartError;
 use tokio::runtime::Runtime;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio_util::sync::CancellationToken;
@@ -33,7 +34,7 @@ fn config_error(problems: impl std::fmt::Display) -> CommandError {
 impl<'a> RelayConfig<'a> {
     /// Returns `None` unless the configuration has `[outbox]`.
     pub fn find(path: &'a Path) -> Option<Self> {
-        config::relay::is_relay(path).then_some(Self(path))
+        relay::is_relay(path).then_some(Self(path))
     }
 
     /// Publishes the outbox until SIGTERM or SIGINT.
@@ -44,9 +45,9 @@ impl<'a> RelayConfig<'a> {
         let hangup = hangup.map_err(command_failure)?;
         let mut file = ReloadableFile::new(self.0);
         let loaded = file.load().map_err(config_error)?;
-        relay_process::log_problems(&loaded.problems);
+        hookgate_service::relay::log_problems(&loaded.problems);
         let stop = CancellationToken::new();
-        let relay = relay_process::run(loaded.settings, file, hangup, stop.clone(), |at| {
+        let relay = hookgate_service::relay::run(loaded.settings, file, hangup, stop.clone(), |at| {
             tracing::info!(target: log_target::WORKER, "publishing the outbox");
             announce_ready(&format!("admin http://{at}"), out);
         });
@@ -55,13 +56,13 @@ impl<'a> RelayConfig<'a> {
 
     /// Returns the problems of the file and, unless `offline` is set, those of the outbox and the destinations.
     pub fn check(self, offline: bool, live: bool) -> Problems {
-        let mut loaded = match config::relay::load(self.0, offline) {
+        let mut loaded = match relay::load(self.0, offline) {
             Ok(loaded) => loaded,
             Err(problems) => return problems,
         };
         if !offline {
             loaded.problems.add_all(match runtime() {
-                Ok(runtime) => runtime.block_on(relay_process::check(&loaded.settings, live)),
+                Ok(runtime) => runtime.block_on(hookgate_service::relay::check(&loaded.settings, live)),
                 Err((_, message)) => vec![Problem::error(KeyPath::default(), message)],
             });
             loaded.document.locate(&mut loaded.problems);
@@ -71,24 +72,24 @@ impl<'a> RelayConfig<'a> {
 
     /// Returns the relay's databases.
     pub fn migration_targets(self) -> Result<MigrationTargets, CommandError> {
-        config::relay::load_migration_targets(self.0).map_err(config_error)
+        relay::load_migration_targets(self.0).map_err(config_error)
     }
 
     /// Returns how to reach the running relay.
     pub fn endpoint(self) -> Result<AdminEndpoint, CommandError> {
-        config::relay::load_endpoint(self.0, true).map_err(config_error)
+        relay::load_endpoint(self.0, true).map_err(config_error)
     }
 
     /// Checks that the running relay responds. Its database is not checked, because a restart would not fix an outage.
     pub fn check_liveness(self, out: &mut dyn Write) -> Result<(), CommandError> {
         // `/healthz` needs no token, and an outage of its secret store must not make a healthy relay fail its check.
-        let endpoint = config::relay::load_endpoint(self.0, false).map_err(config_error)?;
+        let endpoint = relay::load_endpoint(self.0, false).map_err(config_error)?;
         forward(&endpoint, "/healthz", out)
     }
 
     /// Sends a sample event to one of the relay's destinations.
     pub fn test_destination(self, name: &str, out: &mut dyn Write) -> Result<(), CommandError> {
-        let loaded = config::relay::load(self.0, false).map_err(config_error)?;
+        let loaded = relay::load(self.0, false).map_err(config_error)?;
         let destinations = loaded.settings.destinations.iter();
         let destinations = destinations.map(|(name, to)| (name.as_str(), &to.call));
         send_sample(find(destinations, name)?, None, out)

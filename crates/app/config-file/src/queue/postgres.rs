@@ -1,13 +1,14 @@
 //! The keys and settings of a queue in PostgreSQL.
 
 use hookgate_interfaces::queue::consume::{LimitsFrom, QueuePolicy};
-use hookgate_worker::hosted::{NamedDatabase, WorkerSections};
 use serde::Deserialize;
 
 use super::Queue;
 use super::policy::{WORKER_MAX_RECEIVES, validate_policy};
 use crate::problem::{KeyPath, Problem, Problems};
 use crate::units::Time;
+use crate::worker::database::NamedDatabase;
+use crate::worker::sections::WorkerSections;
 
 /// Settings for `kind = "postgres"`: the queue and its dead-letter queue. Give all processes the same values.
 #[derive(Debug, Deserialize)]

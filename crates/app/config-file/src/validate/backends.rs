@@ -5,12 +5,12 @@ use std::time::Duration;
 
 use hookgate_ingest::pipeline::Timing;
 use hookgate_ingest::pressure;
-use hookgate_worker::hosted::WorkerSections;
 
 use crate::policy::MAX_LEASE;
 use crate::problem::{KeyPath, Problem, Problems};
 use crate::settings::BackendSettings;
 use crate::units::{Ttl, format_duration};
+use crate::worker::sections::WorkerSections;
 use crate::{Config, listen, queue, store};
 
 pub(super) fn backend_settings(

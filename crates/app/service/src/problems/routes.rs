@@ -4,15 +4,16 @@ use std::collections::{BTreeSet, HashMap};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
 use arc_swap::ArcSwap;
-use hookgate_api::{TenantConfig, TenantState};
+use hookgate_api::{Follower, TenantConfig, TenantState};
 use hookgate_config::schema::Patterns;
 use hookgate_engine::routing::route::source::EventSource;
 use hookgate_engine::routing::route::{LIST_SEPARATOR, Route, RouteIndex, can_match};
+use hookgate_recovery::RouteReader;
 
 use crate::ActiveConfig;
 
 /// Converts a route's `source`, `type` and `to` as they are written. `tenant` is a pattern.
-pub(crate) fn written_route(
+fn written_route(
     tenant: &str,
     [source, kind]: [&Option<Patterns>; 2],
     to: Option<&Vec<String>>,
@@ -24,6 +25,31 @@ pub(crate) fn written_route(
         kind: kind.as_ref().map_or_else(|| "*".into(), join),
         to: to.cloned().unwrap_or_default(),
     }
+}
+
+/// Reads the routes of the file and of the management API, for recovery. A gateway without a worker has them too.
+pub(crate) fn route_reader(
+    config: Arc<ArcSwap<ActiveConfig>>,
+    follower: Option<Follower>,
+) -> RouteReader {
+    let typed_route = |tenant: &str, patterns: [&Option<Patterns>; 2], to: Option<&Vec<String>>| {
+        let route = written_route(tenant, patterns, to);
+        (patterns[1].is_some() && !route.to.is_empty()).then_some(route)
+    };
+    Arc::new(move |has_events| {
+        let config = config.load();
+        let file_routes = config.loaded.settings.worker.sections.written_routes();
+        let file_routes = file_routes.filter_map(|(tenant, route)| {
+            typed_route(tenant, [&route.source, &route.r#type], route.to.as_ref())
+        });
+        let api_routes = follower
+            .iter()
+            .flat_map(|follower| follower.typed_routes(has_events))
+            .filter_map(|(tenant, route)| {
+                typed_route(&tenant, [&route.source, &route.r#type], route.to.as_ref())
+            });
+        file_routes.chain(api_routes).collect()
+    })
 }
 
 /// A tenant of the management API.

@@ -3,9 +3,8 @@
 use std::fs;
 use std::sync::Arc;
 
-use hookgate_worker::watcher::Reload as _;
-
 use crate::Service;
+use crate::watcher::Reload as _;
 
 const CONFIG: &str = r#"
 store.kind = "memory"

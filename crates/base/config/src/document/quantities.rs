@@ -42,8 +42,8 @@ fn check_value<'a, T: DeserializeOwned>(
                 path.pop();
             }
         }
-        DeValue::String(text) => {
-            if let Some(warning) = quantity_warning(path, text).filter(|_| is_quantity::<T>(path)) {
+        DeValue::String(text) if matches!(path.last(), Some(Step::Key(key)) if key.ends_with("retention")) => {
+            if let Some(warning) = retention_warning(text).filter(|_| is_quantity::<T>(path)) {
                 let path = path
                     .iter()
                     .fold(KeyPath::default(), |path, step| match step {
@@ -57,17 +57,13 @@ fn check_value<'a, T: DeserializeOwned>(
     }
 }
 
-fn quantity_warning(path: &[Step<'_>], text: &str) -> Option<&'static str> {
+/// Returns the warning for a retention of less than an hour.
+pub fn retention_warning(text: &str) -> Option<&'static str> {
     let is_short = |time: Duration| !time.is_zero() && time < Duration::from_hours(1);
-    if matches!(path.last(), Some(Step::Key(key)) if key.ends_with("retention"))
-        && parse_duration(text).is_some_and(is_short)
-    {
-        return Some(
-            "this retention is less than an hour, and everything older is deleted\n\
-             hint: `m` means minutes; write a longer time as \"30days\" or \"3months\"",
-        );
-    }
-    None
+    parse_duration(text).is_some_and(is_short).then_some(
+        "this retention is less than an hour, and everything older is deleted\n\
+         hint: `m` means minutes; write a longer time as \"30days\" or \"3months\"",
+    )
 }
 
 /// Returns whether `T` has a duration at `path`, since `"1m"` may also be plain text. Serde reveals a

@@ -28,7 +28,6 @@ use tokio_util::sync::CancellationToken;
 use super::plan::{RemoteQueues, WorkerPlan};
 use super::trace::start_span;
 use super::{lost_stores, parking_format};
-use crate::replays;
 
 /// A queue and its dead-letter queue.
 type QueuePair = (Arc<dyn Broker>, Option<Arc<dyn Broker>>);
@@ -169,7 +168,7 @@ impl<D: Deliver> WorkerInstance<D> {
         }
         self.watch_stores(&mut background_tasks);
         let mut replay_tasks = JoinSet::new();
-        replay_tasks.spawn(replays::run(
+        replay_tasks.spawn(hookgate_replay::run(
             Arc::clone(&self.work),
             self.history.clone(),
             self.limits.drain,

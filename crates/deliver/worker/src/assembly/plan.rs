@@ -19,11 +19,16 @@ use hookgate_policy::destination::Deliver;
 pub struct WorkerPlan<D = ConfiguredDestination> {
     /// The routes and destinations.
     pub routing: Routing<D>,
-    pub(crate) limits: Limits,
-    pub(crate) limit_scope: LimitScope,
-    pub(crate) parking: ParkingSettings,
-    pub(crate) payloads: Option<PayloadLocation>,
-    pub(crate) aws_proxy: Option<Proxy>,
+    /// The limits on in-flight events.
+    pub limits: Limits,
+    /// Whether rate limits apply to each worker, or to all together.
+    pub limit_scope: LimitScope,
+    /// The location of the parking store.
+    pub parking: ParkingSettings,
+    /// The location of the payload store.
+    pub payloads: Option<PayloadLocation>,
+    /// The value of `aws.proxy`.
+    pub aws_proxy: Option<Proxy>,
 }
 
 impl<D: Deliver> WorkerPlan<D> {

@@ -1,28 +1,68 @@
 //! Applies the tenants of the management API to a running worker, and removes the stored events of deleted ones.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 
 use hookgate_backlog::ParkingError;
 use hookgate_backlog::command::RelatedStores;
 use hookgate_backlog::erasure::drop_command;
 use hookgate_backlog::settings::BacklogSettings;
+use hookgate_destinations::ConfiguredDestination;
 use hookgate_engine::notify::erasure::erase_notifications;
 use hookgate_engine::processing::live_routing::TenantRefresh;
+use hookgate_engine::reshape::script::Script;
+use hookgate_engine::routing::ActiveDestinations;
 use hookgate_engine::routing::erased_accounts::ErasedAccounts;
 use hookgate_engine::routing::moves::QueueMoves;
+use hookgate_engine::routing::route::RouteIndex;
+use hookgate_engine::routing::route::source::SourceRules;
 use hookgate_engine::routing::tenant::{TenantMode, TenantRouting};
 use hookgate_policy::clock::wall_ms;
 use hookgate_policy::event::Event;
 
 use crate::assembly::instance::WorkerInstance;
-use crate::config::tenant::{KeptParts, TenantPlan};
 use crate::sample::{SampleResult, send_sample};
 
+/// The destinations and routes of one tenant. Creating a plan opens no connection.
+pub struct TenantPlan {
+    /// The destinations, by their full names.
+    pub destinations: ActiveDestinations<ConfiguredDestination>,
+    /// The tenant's routes.
+    pub routes: RouteIndex,
+}
+
 impl TenantPlan {
+    /// Adds the facts about the tenant's own sources. Without them, all of its sources count as set by a tenant token.
+    #[must_use]
+    pub fn with_sources(mut self, sources: SourceRules) -> Self {
+        self.routes.sources = sources;
+        self
+    }
+
     /// Sends a sample event to the destination `TENANT/NAME`. Returns `None` if there is no such HTTP destination.
     pub async fn test(&self, name: &str) -> Option<SampleResult> {
         send_sample(self.destinations.get(name)?).await
+    }
+}
+
+/// The parts of a tenant that a plan does not build.
+#[derive(Default)]
+pub struct KeptParts {
+    /// The names of the destinations to skip, without the tenant's.
+    pub skipped: BTreeSet<String>,
+    /// The destinations, by their full names.
+    pub destinations: ActiveDestinations<ConfiguredDestination>,
+    /// The compiled filters, by their digests.
+    pub filters: HashMap<u64, Script>,
+}
+
+impl KeptParts {
+    /// Leaves these destinations out, for a plan that is only validated.
+    pub fn skipping(skipped: BTreeSet<String>) -> Self {
+        Self {
+            skipped,
+            ..Self::default()
+        }
     }
 }
 

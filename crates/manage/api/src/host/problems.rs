@@ -186,18 +186,7 @@ pub struct ProblemList {
 impl TenantConfig {
     /// Returns the tenant's routes.
     pub fn routes(&self) -> Vec<RouteSettings> {
-        #[derive(Deserialize)]
-        struct Section {
-            #[serde(default)]
-            routes: Vec<RouteSettings>,
-        }
-        #[derive(Default, Deserialize)]
-        struct Sections {
-            tenants: BTreeMap<String, Section>,
-        }
-        // The text was generated from these types.
-        let sections: Sections = toml::from_str(&self.text).unwrap_or_default();
-        let sections = sections.tenants.into_values();
-        sections.flat_map(|section| section.routes).collect()
+        // The section was made from these types.
+        Vec::deserialize(&self.section["routes"]).unwrap_or_default()
     }
 }

@@ -56,15 +56,15 @@ impl Drop for SecretValues {
 pub struct TenantConfig {
     /// The tenant's name.
     pub name: String,
-    /// A TOML document that has only the section `[tenants.NAME]`. Routes are in the order of their names.
-    pub text: String,
+    /// The keys of `[tenants.NAME]`. Routes are in the order of their names.
+    pub section: Value,
     /// The names of the routes, in that order.
     pub route_names: Vec<String>,
     /// The values to which [`SecretRef::Stored`] refers.
     pub secrets: Vec<Zeroizing<String>>,
     /// `None` if the configuration is complete.
     pub skipped: Option<SkippedObjects>,
-    /// The tenant's accounts. They may be many, so they are not in `text`.
+    /// The tenant's accounts. They may be many, so they are not in `section`.
     pub accounts: BoundAccounts,
     /// The plugins of the accounts' sources, by `OWNER/SOURCE`. They are set only when the routes are to be checked.
     pub shared_plugins: BTreeMap<String, String>,
@@ -296,16 +296,15 @@ impl TenantDocument {
             });
         }
         let routes: Vec<_> = document.routes.values().collect();
-        let mut file = json!({ "tenants": { name: {
+        let mut section = json!({
             "limits": document.limits, "sources": document.sources, "destinations": document.destinations, "routes": routes,
             "unmatched": document.unmatched,
-        } } });
-        remove_nulls(&mut file);
+        });
+        remove_nulls(&mut section);
         TenantConfig {
             name: name.to_owned(),
             route_names: self.routes.keys().cloned().collect(),
-            // TOML can represent all of these types, and `TransformOptions::check` has rejected other values.
-            text: toml::to_string(&file).unwrap_or_default(),
+            section,
             secrets,
             skipped: None,
             accounts: std::mem::take(&mut document.accounts),

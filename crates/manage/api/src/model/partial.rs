@@ -140,7 +140,8 @@ mod tests {
     fn only_objects_that_may_have_changed_are_built_again() {
         let config = document("new", "https://new.test/")
             .config_since("acme", document("old", "https://old.test/"));
-        assert!(config.text.contains("new.test") && !config.text.contains("same.test"));
+        let text = config.section.to_string();
+        assert!(text.contains("new.test") && !text.contains("same.test"));
         assert_eq!(Vec::from_iter(config.admin_only_sources), ["referenced"]);
         let skipped = config.skipped.unwrap();
         assert_eq!(Vec::from_iter(skipped.sources), ["same"]);
@@ -151,7 +152,8 @@ mod tests {
     fn the_check_of_a_route_builds_only_its_filter() {
         let config =
             document("", "").config_for_check("acme", &KeyPath::new(&["routes"]).element(1));
-        assert!(config.text.contains("body.second") && !config.text.contains("body.first"));
+        let text = config.section.to_string();
+        assert!(text.contains("body.second") && !text.contains("body.first"));
         let skipped = config.skipped.unwrap();
         assert_eq!((skipped.sources.len(), skipped.destinations.len()), (3, 2));
     }

@@ -8,7 +8,7 @@ use super::*;
 #[derive(Debug, Clone)]
 pub(super) struct Applied {
     pub state: TenantState,
-    pub section: toml::Value,
+    pub section: Value,
     pub secrets: Vec<String>,
     /// The content of each plugin at that time.
     pub plugins: BTreeMap<String, String>,
@@ -81,7 +81,6 @@ impl Host for TestHost {
         let Some(state) = state else {
             return drop(tenants.remove(&config.name));
         };
-        let section = config.text.parse::<toml::Table>().unwrap()["tenants"][&config.name].clone();
         let secrets = config
             .secrets
             .iter()
@@ -91,7 +90,7 @@ impl Host for TestHost {
             config.name,
             Applied {
                 state,
-                section,
+                section: config.section,
                 secrets,
                 plugins: self.plugins.lock().unwrap().clone(),
             },

@@ -123,7 +123,7 @@ contract! {
         writer.request_as_admin("PUT tenants/acme", &json!({ "state": "paused" }), 200);
         let Applied { state, section, secrets, .. } = running();
         assert_eq!((state, secrets), (TenantState::Paused, vec!["c".into()]));
-        assert_eq!(section["sources"].as_table().unwrap().keys().collect::<Vec<_>>(), ["gh", "x"]);
+        assert_eq!(section["sources"].as_object().unwrap().keys().collect::<Vec<_>>(), ["gh", "x"]);
         assert!(section["sources"]["gh"].get("options").is_none());
         assert_eq!(section["routes"].as_array().unwrap().len(), 1);
 

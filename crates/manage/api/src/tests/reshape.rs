@@ -55,7 +55,7 @@ fn a_tenants_values_reach_the_host_unchanged_or_are_rejected() {
     });
     process.expect(&token, PUT_DESTINATION, &settings, 201);
     let applied = process.applied_config("acme").unwrap();
-    assert_eq!(to_json(&applied.section["destinations"]["app"]), settings);
+    assert_eq!(applied.section["destinations"]["app"], settings);
 
     let deeply_nested_value = (0..8).fold(json!(1), |inner, _| json!([inner]));
     let reserved_key_value = json!({ "$__toml_private_datetime": "x" });

@@ -205,8 +205,8 @@ fn a_tenant_that_schema_version_1_has_encrypted_can_be_read() {
         ["new", "old", "signing"]
     );
     assert!(
-        config.text.contains("https://example.com/"),
+        config.section.to_string().contains("https://example.com/"),
         "{}",
-        config.text
+        config.section
     );
 }

@@ -35,7 +35,7 @@ fn between<'a>(text: &'a str, start: &'a str, end: &'a str) -> impl Iterator<Ite
 /// The guides' filters and templates, the expressions in their prose, and the presets that they use.
 static TEMPLATES: LazyLock<Vec<(String, Template)>> = LazyLock::new(|| {
     let guides = read_all("docs/guides").concat();
-    let mut sources: Vec<_> = read_all("crates/deliver/worker/src/config/presets")
+    let mut sources: Vec<_> = read_all("crates/app/config-file/src/worker/presets")
         .into_iter()
         .map(|source| (source, Format::Json))
         .collect();

@@ -10,7 +10,7 @@ use hookgate_backlog::command::{
 use hookgate_migrate::parking::old_keys;
 use hookgate_parking::any::{AnyParking, ParkingSettings};
 use hookgate_policy::clock::wall_ms;
-use hookgate_worker::hosted::AdminEndpoint;
+use hookgate_worker::admin::AdminEndpoint;
 use http::{Method, StatusCode};
 use serde::Serialize;
 use serde::de::DeserializeOwned;

@@ -2,9 +2,9 @@
 
 use async_trait::async_trait;
 use hookgate_api::{RecoveryHost, RecoveryHostError, RecoveryProblem, RecoveryStatus};
+use hookgate_recovery::state::RecoveryState;
 
 use super::TenantHost;
-use crate::recover::state::RecoveryState;
 
 #[async_trait]
 impl RecoveryHost for TenantHost {
@@ -29,8 +29,13 @@ impl RecoveryHost for TenantHost {
         let name = format!("{tenant}/{name}");
         let add_request =
             |state: &mut RecoveryState| request.is_none_or(|request| state.request(request, now));
-        let update_result =
-            RecoveryState::update(&store, (&name, &recovery.settings), now, add_request).await;
+        let update_result = RecoveryState::update(
+            &store.store(),
+            (&name, &recovery.settings),
+            now,
+            add_request,
+        )
+        .await;
         let (state, is_added) = update_result.map_err(|_| Unavailable)?;
         if !is_added {
             return Err(Conflict(

@@ -18,8 +18,8 @@ use hookgate_backlog::command::{Command, CommandKind, SkipUnit};
 use hookgate_message::tenant_version;
 use hookgate_policy::clock::wall_ms;
 use hookgate_process::clock::millis;
-use hookgate_worker::hosted::preview::Audience;
 use hookgate_worker::hosted::{ParkingHandle, StoredDestination};
+use hookgate_worker::preview::Audience;
 use hookgate_worker::sample::SampleResult;
 
 use super::TenantHost;

@@ -15,7 +15,7 @@ pub struct TransformOptions(BTreeMap<String, Value>);
 const MAX_NESTING_DEPTH: usize = 8;
 
 impl TransformOptions {
-    /// Fails unless the options can be stored, and converted to TOML, without a change.
+    /// Fails unless the options can be stored, and converted to TOML values, without a change.
     pub fn check(&self) -> Result<(), &'static str> {
         self.0.iter().try_for_each(|entry| check_entry(entry, 1))
     }

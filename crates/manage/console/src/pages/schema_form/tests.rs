@@ -25,10 +25,10 @@ const SOURCE_MESSAGES: [(&str, &str); 3] = [
 const DESTINATION_MESSAGES: [(&str, &str); 2] = [
     (
         "url",
-        "deliver/destinations/src/http/error.rs app/config-file/src/loops.rs deliver/worker/src/config/coverage.rs deliver/worker/src/config/destination.rs
-        deliver/worker/src/config/http.rs deliver/worker/src/config/http",
+        "deliver/destinations/src/http/error.rs app/config-file/src/loops.rs app/config-file/src/worker/coverage.rs app/config-file/src/worker/destination.rs
+        app/config-file/src/worker/http.rs app/config-file/src/worker/http",
     ),
-    ("template.path", "deliver/worker/src/config/reshape.rs"),
+    ("template.path", "app/config-file/src/worker/reshape.rs"),
 ];
 
 /// The starts of the texts in those files that only `hookgate check` prints.

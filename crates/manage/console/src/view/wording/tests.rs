@@ -13,10 +13,10 @@ const MESSAGE_SOURCE_PATHS: &str = "
     plugin/host/src/crypto/key.rs plugin/host/src/sandbox.rs plugin/providers/src/uploads.rs app/service/src/api/host
     app/config-file/src/limits.rs app/config-file/src/loops.rs app/config-file/src/policy.rs app/config-file/src/senders.rs
     app/config-file/src/accounts.rs app/config-file/src/recover.rs app/config-file/src/sources.rs app/config-file/src/sources
-    app/config-file/src/validate/public_url.rs app/config-file/src/validate/sources.rs deliver/worker/src/config/coverage.rs
-    deliver/worker/src/config/destination.rs deliver/worker/src/config/http.rs deliver/worker/src/config/http
-    deliver/worker/src/config/kafka.rs deliver/worker/src/config/pattern_lint.rs deliver/worker/src/config/reshape.rs
-    deliver/worker/src/config/routes.rs";
+    app/config-file/src/validate/public_url.rs app/config-file/src/validate/sources.rs app/config-file/src/worker/coverage.rs
+    app/config-file/src/worker/destination.rs app/config-file/src/worker/http.rs app/config-file/src/worker/http
+    app/config-file/src/worker/kafka.rs app/config-file/src/worker/pattern_lint.rs app/config-file/src/worker/reshape.rs
+    app/config-file/src/worker/routes.rs";
 
 /// The starts of the texts in those files that concern only the file, or are only the end of a message.
 const EXEMPT_PREFIXES: [&str; 5] = [
