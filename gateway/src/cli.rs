@@ -51,9 +51,9 @@ mod worker;
 use std::io::Write;
 use std::path::{Path, PathBuf};
 
-use admin_client::exit_code;
 use api::ApiCommand as _;
 use clap::{CommandFactory as _, Parser, Subcommand};
+use command_error::exit_code;
 use hookgate_process::log::LogFormat;
 use hookgate_worker::hosted::DEFAULT_PARKING_DIRECTORY;
 pub use json_lines::{JsonLines, wants_json};

@@ -1,18 +1,16 @@
-//! Shared code for commands that query a running gateway: locates its admin listener, sends requests, and maps errors
-//! to exit codes.
+//! Shared code for commands that query a running gateway: locates its admin listener, and sends requests.
 
-use std::io::{self, Write};
+use std::io::{self};
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use bytes::Bytes;
-use hookgate_backup::BackupError;
 use hookgate_config_file::admin::token;
 use hookgate_config_file::aws_environment::AwsEnvironment;
 use hookgate_config_file::s3_cache::LastGoodCopy;
 use hookgate_config_file::secret::{ProcessEnvironment, SecretRef};
-use hookgate_history::{HistoryError, HistorySettings};
+use hookgate_history::HistorySettings;
 use hookgate_listeners::client::{self, ClientError};
 use hookgate_net::address::connectable;
 use hookgate_process::admin::{AdminToken, TokenDirectories};
@@ -20,7 +18,7 @@ use http::StatusCode;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
-use super::{EXIT_CONFIG, EXIT_FAILED, EXIT_OK};
+use super::command_error::{CommandError, Result};
 
 /// Timeout for fetching the admin token from AWS during a health check.
 const HEALTH_TIMEOUT: Duration = Duration::from_secs(1);
@@ -47,56 +45,6 @@ pub(super) struct AdminClient {
     token_directories: Option<TokenDirectories>,
 }
 
-pub(super) type Result<T, E = AdminClientError> = std::result::Result<T, E>;
-
-#[derive(Debug, thiserror::Error)]
-pub(super) enum AdminClientError {
-    #[error("{0}")]
-    Config(hookgate_config_file::Problems),
-    #[error(transparent)]
-    Client(#[from] ClientError),
-    #[error(transparent)]
-    Backup(#[from] BackupError),
-    #[error(transparent)]
-    Recovery(#[from] hookgate_repair::RecoveryError),
-    #[error(transparent)]
-    History(#[from] HistoryError),
-    #[error(transparent)]
-    Control(#[from] hookgate_api::ControlError),
-    #[error(transparent)]
-    Identity(#[from] hookgate_service::stores::IdentityError),
-    #[error(
-        "the admin listener's port is 0 in {}, so the system chose a port when the gateway started\n\
-         hint: `serve` printed the address at startup; pass it with `--admin`",
-        _0.display()
-    )]
-    AnyPort(PathBuf),
-    #[error("cannot load the admin token: {0}")]
-    Token(String),
-    #[error("the gateway responded: {0}")]
-    Refused(String),
-    /// An error response of the management API.
-    #[error("{1}")]
-    Api(StatusCode, String),
-    #[error("{0}")]
-    Absent(String),
-    #[error("cannot write the output: {0}")]
-    Output(#[from] io::Error),
-}
-
-impl AdminClientError {
-    /// Wraps the error of a command that has its own error type.
-    pub(super) fn other(error: impl std::fmt::Display) -> Self {
-        Self::Absent(error.to_string())
-    }
-}
-
-impl From<hookgate_config_file::Problems> for AdminClientError {
-    fn from(problems: hookgate_config_file::Problems) -> Self {
-        Self::Config(problems)
-    }
-}
-
 impl AdminAddress {
     /// Returns the address in a configuration.
     pub(super) fn from_config(config: &Path) -> Self {
@@ -112,7 +60,7 @@ impl AdminAddress {
         self.admin.is_none().then_some(&*self.config)
     }
 
-    pub(super) fn resolve(&self) -> Result<AdminClient, AdminClientError> {
+    pub(super) fn resolve(&self) -> Result<AdminClient, CommandError> {
         let Some(address) = self.admin else {
             return self.client_from_config(&self.load()?, AwsEnvironment::default());
         };
@@ -123,7 +71,7 @@ impl AdminAddress {
             token(&secret_ref, &ProcessEnvironment)
         };
         let token = self.admin_token.as_ref().map(read_admin_token);
-        let token = token.transpose().map_err(AdminClientError::Token)?;
+        let token = token.transpose().map_err(CommandError::Token)?;
         Ok(AdminClient::new(address, token, || {
             self.local_token_directories(address)
         }))
@@ -146,7 +94,7 @@ impl AdminAddress {
     }
 
     /// Like `resolve`, but also works while the gateway is rejecting a change to its tenants, destinations or routes.
-    pub(super) fn resolve_despite_errors(&self) -> Result<AdminClient, AdminClientError> {
+    pub(super) fn resolve_despite_errors(&self) -> Result<AdminClient, CommandError> {
         if self.admin.is_some() {
             return self.resolve();
         }
@@ -155,7 +103,7 @@ impl AdminAddress {
     }
 
     /// Returns a client with the configuration's token, for a worker that runs the same configuration.
-    pub(super) fn resolve_at(&self, address: SocketAddr) -> Result<AdminClient, AdminClientError> {
+    pub(super) fn resolve_at(&self, address: SocketAddr) -> Result<AdminClient, CommandError> {
         let (mut loaded, fetched) = load_running_config(&self.config)?;
         loaded.settings.admin_listen = address;
         // The worker may have no access to the queue's directory.
@@ -166,7 +114,7 @@ impl AdminAddress {
     /// Loads the settings despite errors in tenants, destinations or routes. Returns `None` if `--admin` was given.
     pub(super) fn running_settings(
         &self,
-    ) -> Result<Option<hookgate_config_file::Settings>, AdminClientError> {
+    ) -> Result<Option<hookgate_config_file::Settings>, CommandError> {
         if self.admin.is_some() {
             return Ok(None);
         }
@@ -175,16 +123,16 @@ impl AdminAddress {
     }
 
     /// Reads `[history]`. Returns `None` if `--admin` was given.
-    pub(super) fn history(&self) -> Result<Option<HistorySettings>, AdminClientError> {
+    pub(super) fn history(&self) -> Result<Option<HistorySettings>, CommandError> {
         match self.admin {
             Some(_) => Ok(None),
-            None => load_history_settings(&self.config).map_err(AdminClientError::Config),
+            None => load_history_settings(&self.config).map_err(CommandError::Config),
         }
     }
 
     /// Like `resolve`, but continues without the token if it is stored in AWS and cannot be fetched quickly. `/readyz`
     /// reports ready or not ready without a token, and an AWS outage must not cause healthy gateways to be replaced.
-    pub(super) fn resolve_for_health(&self) -> Result<AdminClient, AdminClientError> {
+    pub(super) fn resolve_for_health(&self) -> Result<AdminClient, CommandError> {
         let Some(mut loaded) = self.configuration()? else {
             return self.resolve();
         };
@@ -200,27 +148,27 @@ impl AdminAddress {
     /// Loads the gateway's configuration. Returns `None` if `--admin` was given instead.
     pub(super) fn configuration(
         &self,
-    ) -> Result<Option<hookgate_config_file::LoadedConfig>, AdminClientError> {
+    ) -> Result<Option<hookgate_config_file::LoadedConfig>, CommandError> {
         self.admin.is_none().then(|| self.load()).transpose()
     }
 
-    fn load(&self) -> Result<hookgate_config_file::LoadedConfig, AdminClientError> {
+    fn load(&self) -> Result<hookgate_config_file::LoadedConfig, CommandError> {
         hookgate_config_file::load(&self.config, &running_environment(&self.config))
-            .map_err(AdminClientError::Config)
+            .map_err(CommandError::Config)
     }
 
     fn client_from_config(
         &self,
         loaded: &hookgate_config_file::LoadedConfig,
         mut fetched: AwsEnvironment,
-    ) -> Result<AdminClient, AdminClientError> {
+    ) -> Result<AdminClient, CommandError> {
         fetched.fetch_secrets(&loaded.settings, &loaded.settings.admin_token);
         let (token, problems) = loaded.admin_token(&fetched);
         if problems.has_errors() {
-            return Err(AdminClientError::Config(problems));
+            return Err(CommandError::Config(problems));
         }
         match loaded.settings.admin_listen {
-            address if address.port() == 0 => Err(AdminClientError::AnyPort(self.config.clone())),
+            address if address.port() == 0 => Err(CommandError::AnyPort(self.config.clone())),
             address => Ok(AdminClient::new(connectable(address), token, || {
                 Some(loaded.settings.admin_token_directories.clone())
             })),
@@ -297,41 +245,18 @@ impl AdminClient {
     }
 
     /// Sends a `GET` request and parses the JSON response. If the listener responds with an error, returns its message.
-    pub(super) async fn get<T: DeserializeOwned>(
-        &self,
-        target: &str,
-    ) -> Result<T, AdminClientError> {
+    pub(super) async fn get<T: DeserializeOwned>(&self, target: &str) -> Result<T, CommandError> {
         let (status, body) = self.get_bytes(target).await?;
         if let (true, Ok(found)) = (status.is_success(), serde_json::from_slice(&body)) {
             return Ok(found);
         }
         let response_body: Value = serde_json::from_slice(&body).unwrap_or_default();
-        Err(AdminClientError::Refused(
+        Err(CommandError::Refused(
             match response_body["error"].as_str() {
                 Some(error) => error.to_owned(),
                 // The listener responds in plain text when it denies access.
                 None => format!("{status}: {}", String::from_utf8_lossy(&body).trim_end()),
             },
         ))
-    }
-}
-
-/// Prints the error, if any, and returns the exit code.
-pub(super) fn exit_code(result: Result<(), AdminClientError>, err: &mut dyn Write) -> u8 {
-    match result {
-        // The reader closed the output. This is the only way for `tail` and `listen` to exit successfully.
-        Err(AdminClientError::Output(error)) if error.kind() == io::ErrorKind::BrokenPipe => {
-            EXIT_OK
-        }
-        Ok(()) => EXIT_OK,
-        // Use the same report format as `check` and `serve`.
-        Err(AdminClientError::Config(problems)) => {
-            let _ = writeln!(err, "{problems}");
-            EXIT_CONFIG
-        }
-        Err(error) => {
-            let _ = writeln!(err, "error: {error}");
-            EXIT_FAILED
-        }
     }
 }

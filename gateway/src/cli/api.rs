@@ -15,12 +15,13 @@ pub(super) mod tokens;
 
 use std::io::Write;
 
-use super::ConfigFile;
-use super::admin_client::{AdminClientError, exit_code};
 pub(super) use client::{
     ApiAddress, ApiClient, ApiOptions, OptionalApi, parse, percent_encode, with_plan, with_query,
 };
 pub(super) use print::print_warnings;
+
+use super::ConfigFile;
+use super::command_error::{CommandError, exit_code};
 
 /// A subcommand with the options that locate the API.
 #[derive(Debug, clap::Args)]
@@ -32,14 +33,14 @@ pub struct ApiArgs {
 }
 
 impl ApiArgs {
-    fn connect(&self) -> Result<ApiClient, AdminClientError> {
+    fn connect(&self) -> Result<ApiClient, CommandError> {
         self.options.connect(&self.file.config)
     }
 }
 
 /// A command that calls the API.
 pub(super) trait ApiCommand {
-    fn call(&self, out: &mut dyn Write, err: &mut dyn Write) -> Result<(), AdminClientError>;
+    fn call(&self, out: &mut dyn Write, err: &mut dyn Write) -> Result<(), CommandError>;
 
     /// Runs the command and returns its exit code.
     fn run(&self, out: &mut dyn Write, err: &mut dyn Write) -> u8 {

@@ -6,9 +6,10 @@ use std::path::Path;
 use hookgate_api::CommandRecord;
 use hookgate_process::clock::{Clock as _, SystemClock};
 
-use super::admin_client::{AdminClientError, load_running_config};
+use super::admin_client::load_running_config;
+use super::command_error::CommandError;
 
-fn write(config: &Path, records: &[CommandRecord<'_>]) -> Result<(), AdminClientError> {
+fn write(config: &Path, records: &[CommandRecord<'_>]) -> Result<(), CommandError> {
     if let Some(location) = load_running_config(config)?.0.control_location()? {
         CommandRecord::write_all(records, &location, SystemClock.wall_ms())?;
     }

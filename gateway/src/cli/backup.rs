@@ -21,7 +21,8 @@ use hookgate_repair::{damage, manifest};
 use serde_json::{Value, json};
 use sources::BackupSource;
 
-use super::admin_client::{AdminAddress, AdminClientError, exit_code};
+use super::admin_client::AdminAddress;
+use super::command_error::{CommandError, exit_code};
 
 /// The interval between progress lines.
 pub(super) const PROGRESS_INTERVAL: Duration = Duration::from_secs(2);
@@ -64,7 +65,7 @@ fn back_up(
     report: &mut Value,
     out: &mut dyn Write,
     err: &mut dyn Write,
-) -> Result<(), AdminClientError> {
+) -> Result<(), CommandError> {
     let directory = &command.directory;
     BackupTarget::expect_unused(directory)?;
     let settings = command.admin.running_settings()?;
@@ -209,7 +210,7 @@ fn omission_reason(store: LocalStore, settings: Option<&Settings>) -> &'static s
 }
 
 /// Describes the copy, or returns `None` if there is no store.
-fn copy_control(directory: &Path, root: &Path) -> Result<Option<String>, AdminClientError> {
+fn copy_control(directory: &Path, root: &Path) -> Result<Option<String>, CommandError> {
     let copy_directory = root.join(CONTROL_DIRECTORY);
     let copy_result = hookgate_api::back_up(directory, &copy_directory);
     if let Some(found) = damage::find_in_control_store(if copy_result.is_ok() {

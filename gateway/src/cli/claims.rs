@@ -29,8 +29,9 @@ use serde::de::DeserializeOwned;
 use serde_json::json;
 use tokio::time::timeout;
 
-use super::admin_client::{AdminClientError, exit_code, runtime};
+use super::admin_client::runtime;
 use super::api::OptionalApi;
+use super::command_error::{CommandError, exit_code};
 use super::{EXIT_FAILED, EXIT_OK, help, report_result};
 
 /// Timeout for opening the claim store, and for each lookup. A scan of a remote store has only the timeouts of its calls.
@@ -94,7 +95,7 @@ enum ClaimsError {
     #[error(transparent)]
     Client(#[from] ClientError),
     #[error(transparent)]
-    Api(#[from] AdminClientError),
+    Api(#[from] CommandError),
     #[error("{0}")]
     Store(String),
     #[error(
@@ -149,9 +150,9 @@ pub(super) fn run(command: &ClaimsCommand, out: &mut dyn Write, err: &mut dyn Wr
         ClaimsCommand::Forget(many) => execute(&many.events, &many.options, true, out, err),
     };
     match command_result {
-        Err(
-            ClaimsError::Config(problems) | ClaimsError::Api(AdminClientError::Config(problems)),
-        ) => exit_code(Err(problems.into()), err),
+        Err(ClaimsError::Config(problems) | ClaimsError::Api(CommandError::Config(problems))) => {
+            exit_code(Err(problems.into()), err)
+        }
         result => report_result(result, err),
     }
 }

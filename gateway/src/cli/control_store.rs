@@ -5,10 +5,10 @@ use hookgate_config_file::LoadedConfig;
 use hookgate_process::clock::{Clock as _, SystemClock};
 use hookgate_service::expected_control_store;
 
-use super::admin_client::AdminClientError;
+use super::command_error::CommandError;
 
 /// Makes all processes continue with the store that is there now, or else with an empty one. Describes the changes.
-pub(super) fn accept_loss(loaded: &LoadedConfig) -> Result<Vec<String>, AdminClientError> {
+pub(super) fn accept_loss(loaded: &LoadedConfig) -> Result<Vec<String>, CommandError> {
     let Some(location) = loaded.control_location()? else {
         return Ok(Vec::new());
     };

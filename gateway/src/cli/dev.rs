@@ -15,7 +15,8 @@ use hookgate_parking::dynamodb::TableSettings;
 use hookgate_payloads::PayloadLocation;
 use hookgate_service::backends::{AnyQueue, AnyStore, Backends};
 
-use super::admin_client::{AdminClientError, exit_code, runtime};
+use super::admin_client::runtime;
+use super::command_error::{CommandError, exit_code};
 use super::{ConfigFile, help, json_report};
 use crate::cli::worker::migrate::MigrateOptions;
 
@@ -49,16 +50,16 @@ fn create_tables(
     config: &Path,
     out: &mut dyn Write,
     err: &mut dyn Write,
-) -> Result<(), AdminClientError> {
+) -> Result<(), CommandError> {
     let settings = &hookgate_config_file::open(config)?.settings;
     if settings.aws_endpoint.is_none() {
-        return Err(AdminClientError::other(
+        return Err(CommandError::other(
             "`aws.endpoint` is not set, and this command does not create resources in AWS itself\n\
             hint: for AWS, use the Terraform configuration in infra/; for an emulator, set `aws.endpoint`",
         ));
     }
     let secrets = AwsEnvironment::with_secrets(settings, settings.fixed_secrets());
-    block_on(create_backends(settings, &secrets, out)).map_err(AdminClientError::other)?;
+    block_on(create_backends(settings, &secrets, out)).map_err(CommandError::other)?;
     // These may be on other servers, which a script can start or prepare after this command.
     let file = ConfigFile {
         config: config.to_owned(),
@@ -142,7 +143,7 @@ fn create_parking(
         let _ = writeln!(out, "the parking table exists");
     }
     file.migrate(&MigrateOptions::default(), out)
-        .map_err(|(_, message)| message)
+        .map_err(|error| error.report())
 }
 
 async fn create_table(settings: &Settings, table: TableSettings) -> Result<(), String> {

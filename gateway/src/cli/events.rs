@@ -13,7 +13,8 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use uuid::Uuid;
 
-use super::admin_client::{AdminAddress, AdminClient, AdminClientError, exit_code, runtime};
+use super::admin_client::{AdminAddress, AdminClient, runtime};
+use super::command_error::{CommandError, exit_code};
 use super::cursor::QueueCursor;
 use super::{help, history, table};
 
@@ -177,7 +178,7 @@ async fn fetch_page(
     after: u64,
     limit: usize,
     filter: &EventFilter,
-) -> Result<(Vec<Value>, EventPage), AdminClientError> {
+) -> Result<(Vec<Value>, EventPage), CommandError> {
     let target = format!("/events?after={after}&limit={limit}{}", filter.query());
     let mut page: EventPage = from.get(&target).await?;
     Ok((std::mem::take(&mut page.events), page))
@@ -189,7 +190,7 @@ async fn fetch_events(
     mut after: u64,
     limit: usize,
     filter: &EventFilter,
-) -> Result<(Vec<Value>, EventPage), AdminClientError> {
+) -> Result<(Vec<Value>, EventPage), CommandError> {
     let mut all_events = Vec::new();
     loop {
         let page_size = PAGE_SIZE.min(limit - all_events.len());
@@ -210,7 +211,7 @@ fn list(
     json: bool,
     out: &mut dyn Write,
     err: &mut dyn Write,
-) -> Result<(), AdminClientError> {
+) -> Result<(), CommandError> {
     let admin_client = admin.resolve()?;
     let events_future = fetch_events(&admin_client, after, limit, filter);
     let (events, page_info) = runtime()?.block_on(events_future)?;
@@ -286,7 +287,7 @@ fn tail(
     filter: &EventFilter,
     json: bool,
     out: &mut dyn Write,
-) -> Result<(), AdminClientError> {
+) -> Result<(), CommandError> {
     let admin_client = admin.resolve()?;
     let mut cursor = QueueCursor::new(after, None, SystemClock.wall_ms());
     runtime()?.block_on(async {
@@ -329,7 +330,7 @@ fn event_row(event: &Value) -> [String; 7] {
     ]
 }
 
-fn show(admin: &AdminAddress, sequence: u64, out: &mut dyn Write) -> Result<(), AdminClientError> {
+fn show(admin: &AdminAddress, sequence: u64, out: &mut dyn Write) -> Result<(), CommandError> {
     let admin_client = admin.resolve()?;
     let no_filter = EventFilter::default();
     let page_future = fetch_page(&admin_client, sequence.saturating_sub(1), 1, &no_filter);
@@ -339,7 +340,7 @@ fn show(admin: &AdminAddress, sequence: u64, out: &mut dyn Write) -> Result<(), 
             writeln!(out, "{}", escape::lines(&format!("{event:#}")))?;
             Ok(())
         }
-        _ => Err(AdminClientError::Absent(format!(
+        _ => Err(CommandError::Absent(format!(
             "there is no event {sequence} in the queue\nhint: `hookgate events list` shows the queued events"
         ))),
     }

@@ -13,8 +13,9 @@ use http::StatusCode;
 use serde_json::Value;
 use tokio::time::timeout;
 
-use super::admin_client::{AdminAddress, AdminClient, AdminClientError, exit_code, runtime};
-use super::{EXIT_FAILED, command_error, worker};
+use super::admin_client::{AdminAddress, AdminClient, runtime};
+use super::command_error::{CommandError, exit_code};
+use super::{EXIT_FAILED, worker};
 use crate::cli::worker::relay_config::RelayConfig;
 
 /// Timeout for the gateway's response. It is shorter than the default timeout of health checks (5 s in ECS).
@@ -37,7 +38,7 @@ pub struct HealthCommand {
 #[derive(Debug, thiserror::Error)]
 enum HealthError {
     #[error(transparent)]
-    Address(#[from] AdminClientError),
+    Address(#[from] CommandError),
     #[error(transparent)]
     Client(#[from] ClientError),
     #[error(
@@ -64,7 +65,7 @@ pub(super) fn run(command: &HealthCommand, out: &mut dyn Write, err: &mut dyn Wr
         } else {
             relay.check_liveness(out)
         };
-        return command_error::exit_code(result, err).min(EXIT_FAILED);
+        return exit_code(result, err).min(EXIT_FAILED);
     }
     let result = if command.live {
         check_liveness(&command.admin, out)
@@ -74,7 +75,7 @@ pub(super) fn run(command: &HealthCommand, out: &mut dyn Write, err: &mut dyn Wr
     };
     let result = result.map_err(|error| match error {
         HealthError::Address(error) => error,
-        error => AdminClientError::other(error),
+        error => CommandError::other(error),
     });
     exit_code(result, err).min(EXIT_FAILED)
 }

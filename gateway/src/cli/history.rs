@@ -23,8 +23,9 @@ use hookgate_config_file::{Problem, Problems};
 use hookgate_history::{Filter, Gap, HistoryStore, Timeline};
 use hookgate_message::{Message, escape};
 
-use super::admin_client::{AdminClientError, exit_code, load_history_settings};
+use super::admin_client::load_history_settings;
 use super::api::OptionalApi;
+use super::command_error::{CommandError, exit_code};
 use super::times::format_time;
 use super::{ConfigFile, help};
 
@@ -94,7 +95,7 @@ impl SourceFilter {
         }
     }
 
-    fn open(&self, api: &OptionalApi) -> Result<History, AdminClientError> {
+    fn open(&self, api: &OptionalApi) -> Result<History, CommandError> {
         open(&self.file, api)
     }
 }
@@ -112,19 +113,19 @@ fn only_tenant(filter: &Filter) -> Option<&str> {
         .filter(|tenant| !tenant.contains('*'))
 }
 
-fn open(file: &ConfigFile, api: &OptionalApi) -> Result<History, AdminClientError> {
+fn open(file: &ConfigFile, api: &OptionalApi) -> Result<History, CommandError> {
     Ok(match api.connect(&file.config)? {
         Some(client) => History::Remote(Box::new(remote::RemoteHistory(client))),
         None => History::Local(Box::new(open_store(file)?)),
     })
 }
 
-fn open_store(file: &ConfigFile) -> Result<HistoryStore, AdminClientError> {
+fn open_store(file: &ConfigFile) -> Result<HistoryStore, CommandError> {
     let Some(settings) = load_history_settings(&file.config)? else {
         let mut problems = Problems::of(&file.config);
         let problem = Problem::error(KeyPath::new(&["history"]), "the history is off");
         problems.add(problem.hint("add a [history] section; events are recorded from then on"));
-        return Err(AdminClientError::Config(problems));
+        return Err(CommandError::Config(problems));
     };
     Ok(HistoryStore::open(&settings.location)?)
 }
@@ -161,13 +162,13 @@ fn find(
     id: &str,
     source_filter: &SourceFilter,
     err: &mut dyn Write,
-) -> Result<(Vec<Timeline>, usize), AdminClientError> {
+) -> Result<(Vec<Timeline>, usize), CommandError> {
     if source_filter
         .source
         .as_ref()
         .is_some_and(|source| source.contains('*'))
     {
-        return Err(AdminClientError::other(
+        return Err(CommandError::other(
             "`--source` takes `*` only in a search\nhint: use `--tenant`, or name one source",
         ));
     }
@@ -183,7 +184,7 @@ fn find(
             .to_owned(),
         Some(removed) => removed.describe(&filter),
     };
-    Err(AdminClientError::Absent(format!(
+    Err(CommandError::Absent(format!(
         "the history has no event or delivery with the id `{}`\nhint: {hint}",
         escape::line(id)
     )))
@@ -194,8 +195,8 @@ pub(super) fn stored_message(
     id: &str,
     source_filter: &SourceFilter,
     err: &mut dyn Write,
-) -> Result<(String, Message), AdminClientError> {
-    let absent_error = |message: &str| AdminClientError::Absent(message.into());
+) -> Result<(String, Message), CommandError> {
+    let absent_error = |message: &str| CommandError::Absent(message.into());
     let mut history = History::Local(Box::new(open_store(&source_filter.file)?));
     let (timelines, _) = find(&mut history, id, source_filter, err)?;
     let mut events = timelines.into_iter().filter_map(|timeline| timeline.event);
@@ -226,7 +227,7 @@ fn show(
     json: bool,
     out: &mut dyn Write,
     err: &mut dyn Write,
-) -> Result<(), AdminClientError> {
+) -> Result<(), CommandError> {
     let (timelines, total) = find(history, id, source_filter, err)?;
     if json {
         let document = serde_json::json!({ "timelines": timelines, "total": total });

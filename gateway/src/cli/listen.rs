@@ -16,8 +16,9 @@ use hookgate_net::forward::RequestMode;
 use queue::QueueFollower;
 use serde_json::Value;
 
-use super::admin_client::{AdminAddress, AdminClient, AdminClientError, exit_code, runtime};
+use super::admin_client::{AdminAddress, AdminClient, runtime};
 use super::api::{ApiAddress, ApiOptions};
+use super::command_error::{CommandError, exit_code};
 use super::source;
 
 /// Interval between polls of the queue, and between attempts to connect to an application that is not running.
@@ -66,16 +67,13 @@ pub(super) fn run(listen: &ListenCommand, out: &mut dyn Write, err: &mut dyn Wri
 }
 
 /// Returns whether the gateway's queue can be read, and no worker in its process empties it.
-fn has_unconsumed_queue(
-    admin: &AdminClient,
-    settings: &Settings,
-) -> Result<bool, AdminClientError> {
+fn has_unconsumed_queue(admin: &AdminClient, settings: &Settings) -> Result<bool, CommandError> {
     let status = runtime()?.block_on(admin.get::<Value>("/status"));
     Ok(!settings.worker_queue.is_remote() && status.is_ok_and(|status| status["worker"].is_null()))
 }
 
 impl ListenCommand {
-    fn follow(&self, out: &mut dyn Write, err: &mut dyn Write) -> Result<(), AdminClientError> {
+    fn follow(&self, out: &mut dyn Write, err: &mut dyn Write) -> Result<(), CommandError> {
         let mut forwarder = EventForwarder::new(self, out, err)?;
         let config = self.admin.config().filter(|_| self.after.is_none());
         if let Some(config) = config.filter(|config| self.api.address.is_requested(config)) {
@@ -88,7 +86,7 @@ impl ListenCommand {
             if let Some(named) = self.source.as_deref() {
                 let owner_source = source::split_shared_source(named).map(|(_, owned)| owned);
                 source::resolve_name(owner_source.as_deref().or(Some(named)), &loaded)
-                    .map_err(AdminClientError::other)?;
+                    .map_err(CommandError::other)?;
             }
             let sections = &loaded.settings.worker.sections;
             // The queue also has the provider's signatures, and the bodies that the history does not store.

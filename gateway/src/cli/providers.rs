@@ -11,7 +11,7 @@ use hookgate_plugin_host::{Manifest, Sandbox, SandboxLimits};
 use hookgate_providers::registry::{Loader, PinnedDigests, Registry};
 use serde_json::{Value, json};
 
-use super::admin_client::AdminClientError;
+use super::command_error::CommandError;
 
 /// Maximum width to which a column is padded. A longer cell shifts the rest of its own row only.
 const MAX_COLUMN_WIDTH: usize = 75;
@@ -32,7 +32,7 @@ pub struct ProvidersCommand {
 }
 
 /// Lists the providers.
-pub(super) fn run(command: &ProvidersCommand, out: &mut dyn Write) -> Result<(), AdminClientError> {
+pub(super) fn run(command: &ProvidersCommand, out: &mut dyn Write) -> Result<(), CommandError> {
     let default_config = Some(Path::new("hookgate.toml")).filter(|file| file.exists());
     let file = command.config.as_deref().or(default_config);
     let (directory, limits) = match file.filter(|_| command.plugins.is_none()) {
@@ -45,7 +45,7 @@ pub(super) fn run(command: &ProvidersCommand, out: &mut dyn Write) -> Result<(),
             (settings.plugin_directory, settings.plugin)
         }
     };
-    list(&directory, limits, command.json, out).map_err(AdminClientError::other)
+    list(&directory, limits, command.json, out).map_err(CommandError::other)
 }
 
 fn list(

@@ -19,7 +19,7 @@ use hookgate_listeners::sqs::access_secret::new_secret;
 use hookgate_listeners::sqs::queue_url;
 use hookgate_net::address::connectable;
 
-use super::admin_client::exit_code;
+use super::command_error::exit_code;
 use super::{ConfigFile, EXIT_CONFIG, EXIT_OK, help, report_result};
 
 /// The subcommands of `queue`.

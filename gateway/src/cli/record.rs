@@ -16,7 +16,8 @@ use hookgate_message::escape;
 use hookgate_net::address::connectable;
 use hookgate_plugin_tools::recordings::Recordings;
 
-use super::admin_client::{AdminClientError, exit_code, runtime};
+use super::admin_client::runtime;
+use super::command_error::{CommandError, exit_code};
 use super::json_report::WithJson;
 use super::source::{self, SourceError};
 use super::{ConfigFile, EXIT_FAILED, help, stored_tenants};
@@ -89,11 +90,11 @@ fn run_proxy(
     record: &RecordCommand,
     out: &mut dyn Write,
     err: &mut dyn Write,
-) -> Result<(), AdminClientError> {
+) -> Result<(), CommandError> {
     let loaded = hookgate_config_file::open(&record.config.config)?;
     let providers = record.providers_by_source(&loaded, err)?;
     let result = runtime()?.block_on(record.run(&loaded.settings, providers, out));
-    result.map_err(AdminClientError::other)
+    result.map_err(CommandError::other)
 }
 
 impl RecordCommand {
@@ -157,14 +158,12 @@ impl RecordCommand {
         &self,
         loaded: &LoadedConfig,
         err: &mut dyn Write,
-    ) -> Result<BTreeMap<String, String>, AdminClientError> {
+    ) -> Result<BTreeMap<String, String>, CommandError> {
         let selected_source = self
             .source
             .as_deref()
             .map(|named| source::resolve_name(Some(named), loaded));
-        let only_source = selected_source
-            .transpose()
-            .map_err(AdminClientError::other)?;
+        let only_source = selected_source.transpose().map_err(CommandError::other)?;
         let api_sources = match only_source.as_deref().and_then(|name| name.split_once('/')) {
             Some((tenant, _)) => stored_tenants::sources_of(loaded, tenant)?,
             None => stored_tenants::all_sources(loaded).unwrap_or_else(|error| {

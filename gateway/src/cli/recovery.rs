@@ -13,8 +13,9 @@ use hookgate_repair::{RecoveryError, RecoveryOutput};
 use serde_json::Value;
 
 use super::ConfigFile;
-use super::admin_client::{exit_code, load_running_config};
+use super::admin_client::load_running_config;
 use super::backup::{PROGRESS_INTERVAL, format_disk_usage};
+use super::command_error::exit_code;
 
 pub(super) const RESTORE_HELP: &str = "\
 Examples:

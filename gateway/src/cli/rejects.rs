@@ -16,8 +16,9 @@ use hookgate_message::pattern::matches_pattern;
 use serde_json::{Value, json};
 use uuid::Uuid;
 
-use super::admin_client::{AdminAddress, AdminClientError, exit_code, runtime};
+use super::admin_client::{AdminAddress, runtime};
 use super::api::{OptionalApi, with_query};
+use super::command_error::{CommandError, exit_code};
 use super::{help, history, table};
 
 /// The subcommands of `rejects`.
@@ -92,7 +93,7 @@ fn fetch_recent(
     admin: &AdminAddress,
     filter: &RejectionFilter,
     limit: usize,
-) -> Result<Value, AdminClientError> {
+) -> Result<Value, CommandError> {
     let admin_client = admin.resolve()?;
     let get = |target: &str| runtime()?.block_on(admin_client.get::<Value>(target));
     if let Some(id) = filter.delivery {
@@ -132,7 +133,7 @@ fn find(
     filter: &RejectionFilter,
     limit: usize,
     err: &mut dyn Write,
-) -> Result<Value, AdminClientError> {
+) -> Result<Value, CommandError> {
     if let Some(api) = admin
         .config()
         .map(|config| api.connect(config))
@@ -167,7 +168,7 @@ fn print(
     command: &RejectsCommand,
     out: &mut dyn Write,
     err: &mut dyn Write,
-) -> Result<(), AdminClientError> {
+) -> Result<(), CommandError> {
     let (RejectsCommand::List {
         admin,
         json,
@@ -194,7 +195,7 @@ fn print(
     if let RejectsCommand::Show { .. } = command {
         let newest_rejection = page["rejects"].get(0).cloned();
         page = newest_rejection.ok_or_else(|| {
-            AdminClientError::Absent("the gateway has no record of a matching rejection".into())
+            CommandError::Absent("the gateway has no record of a matching rejection".into())
         })?;
     }
     match command {

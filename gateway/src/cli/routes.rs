@@ -13,9 +13,10 @@ use hookgate_config_file::LoadedConfig;
 use hookgate_message::{Message, escape};
 use hookgate_service::preview::describe;
 
-use super::admin_client::{AdminClientError, exit_code, runtime};
+use super::admin_client::runtime;
 use super::api::ApiCommand as _;
 use super::api::objects::ApiRoutesCommand;
+use super::command_error::{CommandError, exit_code};
 use super::help;
 use super::history::{self, SourceFilter};
 use super::stored_tenants::Previewers;
@@ -63,8 +64,8 @@ pub(super) fn run(command: &RoutesCommand, out: &mut dyn Write, err: &mut dyn Wr
 }
 
 /// Converts an error that may quote an event.
-fn escaped_error(error: impl std::fmt::Display) -> AdminClientError {
-    AdminClientError::Absent(escape::lines(&format!("{error}")))
+fn escaped_error(error: impl std::fmt::Display) -> CommandError {
+    CommandError::Absent(escape::lines(&format!("{error}")))
 }
 
 /// Returns the reason why the event would be parked, if it would be.
@@ -91,7 +92,7 @@ impl RouteTest {
         &self,
         loaded: &LoadedConfig,
         err: &mut dyn Write,
-    ) -> Result<(String, Message), AdminClientError> {
+    ) -> Result<(String, Message), CommandError> {
         let path = Path::new(&self.event);
         if path.exists()
             || path
@@ -109,7 +110,7 @@ impl RouteTest {
         history::stored_message(self.event.trim(), &self.within, err)
     }
 
-    fn run(&self, out: &mut dyn Write, err: &mut dyn Write) -> Result<(), AdminClientError> {
+    fn run(&self, out: &mut dyn Write, err: &mut dyn Write) -> Result<(), CommandError> {
         let loaded = hookgate_config_file::open(&self.within.file.config)?;
         let fetched = self.fetched.as_ref().map(|path| {
             std::fs::read(path).map_err(|error| {

@@ -20,8 +20,9 @@ use hookgate_process::clock::{Clock, SystemClock};
 use http::{Method, StatusCode};
 use serde_json::json;
 
-use super::admin_client::{AdminClientError, runtime};
+use super::admin_client::runtime;
 use super::api::{ApiClient, ObjectName, OptionalApi, parse, percent_encode};
+use super::command_error::CommandError;
 use super::history::write_json;
 use super::source::{self, ConfiguredSources, SourceError};
 use super::{ConfigFile, EXIT_FAILED, EXIT_OK, report_result};
@@ -77,7 +78,7 @@ enum SendError {
     #[error(transparent)]
     Client(#[from] ClientError),
     #[error(transparent)]
-    Api(#[from] AdminClientError),
+    Api(#[from] CommandError),
     #[error("cannot write the output: {0}")]
     Output(#[from] io::Error),
 }

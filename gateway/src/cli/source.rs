@@ -12,7 +12,7 @@ use hookgate_net::client::endpoint::Endpoint;
 use hookgate_plugin_host::SandboxError;
 pub(super) use loading::ConfiguredSources;
 
-use super::admin_client::AdminClientError;
+use super::command_error::CommandError;
 use super::stored_tenants;
 
 /// Maximum number of sources listed in the hint for an unknown source.
@@ -46,7 +46,7 @@ impl SourceError {
         clippy::needless_pass_by_value,
         reason = "this is an argument of `map_err`"
     )]
-    fn control_store(error: AdminClientError) -> Self {
+    fn control_store(error: CommandError) -> Self {
         Self::ControlStore(error.to_string())
     }
 }

@@ -16,8 +16,9 @@ use hookgate_message::escape;
 use hookgate_process::clock::{Clock as _, SystemClock};
 use hookgate_worker::hosted::{DestinationStatus, WorkerStatus};
 
-use super::admin_client::{AdminAddress, AdminClientError, exit_code, runtime};
+use super::admin_client::{AdminAddress, runtime};
 use super::api::{self, ApiOptions, OptionalApi};
+use super::command_error::{CommandError, exit_code};
 use super::history::write_json;
 use super::table;
 
@@ -47,7 +48,7 @@ pub struct StatusCommand {
 }
 
 pub(super) fn run(command: &StatusCommand, out: &mut dyn Write, err: &mut dyn Write) -> u8 {
-    let mut show_status = || -> Result<(), AdminClientError> {
+    let mut show_status = || -> Result<(), CommandError> {
         let api = &command.api.address;
         let is_fleet =
             |config: &&Path| command.fleet || command.tenant.is_some() || api.is_requested(config);
@@ -77,7 +78,7 @@ pub(super) fn print_destinations(
     options: &ApiOptions,
     config: &Path,
     out: &mut dyn Write,
-) -> Result<(), AdminClientError> {
+) -> Result<(), CommandError> {
     let destination_list = if options.address.is_requested(config) {
         let status = FleetStatus::read_destinations(&options.connect_unless_local(config)?)?;
         if !options.is_json() {
@@ -88,7 +89,7 @@ pub(super) fn print_destinations(
         let admin = AdminAddress::from_config(config).resolve_despite_errors()?;
         let report: StatusReport = runtime()?.block_on(admin.get("/status"))?;
         let no_worker = || {
-            AdminClientError::other(
+            CommandError::other(
                 "this process runs no worker\nhint: ask the management API with `--api`",
             )
         };

@@ -13,7 +13,7 @@ use hookgate_message::Name;
 use hookgate_plugin_host::Manifest;
 use hookgate_worker::preview::{Audience, Previewer};
 
-use super::admin_client::{AdminClientError, Result};
+use super::command_error::{CommandError, Result};
 
 fn is_in_file(loaded: &LoadedConfig, tenant: &str) -> bool {
     let mut sources = loaded.settings.sources.iter();
@@ -36,7 +36,7 @@ impl StoredTenants {
             &loaded.settings,
             api.secrets(),
         ));
-        let control = control.ok_or(AdminClientError::Config(problems))?;
+        let control = control.ok_or(CommandError::Config(problems))?;
         let store = ControlStore::open_existing(&control.location)?;
         Ok(store.map(|store| Self { store, control }))
     }

@@ -5,7 +5,8 @@ use std::path::Path;
 
 use hookgate_service::stores::{self, StorePair};
 
-use super::admin_client::{self, AdminClientError, load_running_config};
+use super::admin_client::load_running_config;
+use super::command_error::{CommandError, exit_code};
 use super::{ConfigFile, json_report};
 
 pub(super) const HELP: &str = "\
@@ -50,15 +51,11 @@ pub enum LostStore {
 pub(super) fn run(command: &StoresCommand, out: &mut dyn Write, err: &mut dyn Write) -> u8 {
     let StoresCommand::AcceptLoss { store, file, json } = command;
     json_report::run(*json, out, |out, _| {
-        admin_client::exit_code(accept_loss(*store, &file.config, out), err)
+        exit_code(accept_loss(*store, &file.config, out), err)
     })
 }
 
-fn accept_loss(
-    store: LostStore,
-    config: &Path,
-    out: &mut dyn Write,
-) -> Result<(), AdminClientError> {
+fn accept_loss(store: LostStore, config: &Path, out: &mut dyn Write) -> Result<(), CommandError> {
     let (loaded, mut fetched) = load_running_config(config)?;
     let settings = &loaded.settings;
     let sections = &settings.worker.sections;
@@ -66,7 +63,7 @@ fn accept_loss(
     let parking = sections.parking(&fetched).map_err(|found| {
         let mut problems = loaded.problems.none();
         problems.add_all(found);
-        AdminClientError::Config(loaded.with_line_numbers(problems))
+        CommandError::Config(loaded.with_line_numbers(problems))
     })?;
     let pair = StorePair::new(settings, parking);
     let changes = match store {

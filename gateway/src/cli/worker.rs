@@ -20,9 +20,9 @@ use tokio::runtime::Runtime;
 
 use super::api::objects::{DESTINATIONS, ObjectCommand};
 use super::api::{self, ApiCommand as _, ApiOptions};
-use super::command_error::{CommandError, command_failure, exit_code};
+use super::command_error::{CommandError, exit_code};
 use super::operator::operator;
-use super::{ConfigFile, EXIT_FAILED, admin_client, json_report, status};
+use super::{ConfigFile, json_report, status};
 
 /// The subcommands of `destinations`.
 #[derive(Debug, Subcommand)]
@@ -78,14 +78,13 @@ pub struct MigrateCommand {
 }
 
 fn runtime() -> Result<Runtime, CommandError> {
-    Runtime::new().map_err(command_failure)
+    Runtime::new().map_err(CommandError::other)
 }
 
 /// Returns the error for `--json` with a report that is only text.
 pub(super) fn no_json() -> CommandError {
-    (
-        EXIT_FAILED,
-        "error: a relay and a Rust `Consumer` report this only as text\nhint: omit `--json`".into(),
+    CommandError::other(
+        "a relay and a Rust `Consumer` report this only as text\nhint: omit `--json`",
     )
 }
 
@@ -105,7 +104,7 @@ pub(super) fn run_destinations(
             file,
         } => {
             let list_result = api::destinations::list(tenant, options, &file.config, out);
-            return admin_client::exit_code(list_result, err);
+            return exit_code(list_result, err);
         }
         DestinationsCommand::List { options, file, .. }
             if options.is_json()
@@ -117,10 +116,7 @@ pub(super) fn run_destinations(
         DestinationsCommand::List { options, file, .. }
             if options.is_json() || options.address.is_requested_for_worker(&file.config) =>
         {
-            return admin_client::exit_code(
-                status::print_destinations(options, &file.config, out),
-                err,
-            );
+            return exit_code(status::print_destinations(options, &file.config, out), err);
         }
         DestinationsCommand::List { file, .. } => {
             return exit_code(destinations::list(file, out), err);
@@ -169,7 +165,7 @@ pub(super) fn run_destinations(
         }
     }
     let result = api::destinations::run(action, name, options, &file.config, out);
-    admin_client::exit_code(result, err)
+    exit_code(result, err)
 }
 
 pub(super) fn migrate(command: &MigrateCommand, out: &mut dyn Write, err: &mut dyn Write) -> u8 {

@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 
 use super::objects::NamedTenant;
 use super::{ApiArgs, ApiCommand, ObjectName, parse, parse_name, percent_encode, print};
-use crate::cli::admin_client::AdminClientError;
+use crate::cli::command_error::CommandError;
 use crate::cli::times::parse_time;
 
 /// The subcommands of `accounts`.
@@ -91,7 +91,7 @@ impl NamedAccount {
         )
     }
 
-    fn bind(&self, out: &mut dyn Write, err: &mut dyn Write) -> Result<(), AdminClientError> {
+    fn bind(&self, out: &mut dyn Write, err: &mut dyn Write) -> Result<(), CommandError> {
         let client = self.named.api.connect()?;
         let body = client.call(Method::PUT, &self.path(), &Value::Null)?;
         client.print(&body, out, |out| {
@@ -109,7 +109,7 @@ impl NamedAccount {
         })
     }
 
-    fn unbind(&self, out: &mut dyn Write) -> Result<(), AdminClientError> {
+    fn unbind(&self, out: &mut dyn Write) -> Result<(), CommandError> {
         let client = self.named.api.connect()?;
         client.call(Method::DELETE, &self.path(), &Value::Null)?;
         client.print(&json!({ "deleted": self.path() }), out, |out| {
@@ -119,7 +119,7 @@ impl NamedAccount {
 }
 
 impl ReplayArgs {
-    fn call(&self, out: &mut dyn Write, err: &mut dyn Write) -> Result<(), AdminClientError> {
+    fn call(&self, out: &mut dyn Write, err: &mut dyn Write) -> Result<(), CommandError> {
         let client = self.account.named.api.connect()?;
         let period = Period::new(self.since, self.until);
         let settings = json!({
@@ -155,7 +155,7 @@ impl ReplayArgs {
 }
 
 impl ApiCommand for AccountsCommand {
-    fn call(&self, out: &mut dyn Write, err: &mut dyn Write) -> Result<(), AdminClientError> {
+    fn call(&self, out: &mut dyn Write, err: &mut dyn Write) -> Result<(), CommandError> {
         match self {
             Self::List(named) => {
                 let client = named.api.connect()?;

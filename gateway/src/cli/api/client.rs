@@ -19,7 +19,8 @@ use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
-use crate::cli::admin_client::{AdminClientError, Result, load_running_config, runtime};
+use crate::cli::admin_client::{load_running_config, runtime};
+use crate::cli::command_error::{CommandError, Result};
 use crate::cli::is_consumer;
 use crate::cli::plan::{PLAN_CHANGED, PlanArgs};
 
@@ -81,9 +82,9 @@ pub(in crate::cli) struct ApiResponse {
 
 fn load_token(reference: &SecretRef, environment: &impl Environment) -> Result<AdminToken> {
     let token_result = read_token(reference, environment);
-    token_result.map(|(token, _)| token).map_err(|error| {
-        AdminClientError::Absent(format!("the API's token cannot be used: {error}"))
-    })
+    token_result
+        .map(|(token, _)| token)
+        .map_err(|error| CommandError::Absent(format!("the API's token cannot be used: {error}")))
 }
 
 fn env_variable(name: &str) -> Option<String> {
@@ -118,7 +119,7 @@ pub(in crate::cli) fn with_plan(path: &str, options: &PlanArgs) -> String {
 /// Converts a response's body.
 pub(in crate::cli) fn parse<T: DeserializeOwned>(body: Value) -> Result<T> {
     serde_json::from_value(body).map_err(|error| {
-        AdminClientError::Absent(format!(
+        CommandError::Absent(format!(
             "the API's response cannot be read: {}\nhint: use the same release as the gateway",
             escape::line(&error.to_string())
         ))
@@ -209,7 +210,7 @@ impl ApiAddress {
     fn explicit_token(&self) -> Result<Option<AdminToken>> {
         // The error does not quote the argument, which may be the token itself.
         let invalid_reference =
-            || AdminClientError::Absent("`--token` is neither env:NAME nor file:PATH".into());
+            || CommandError::Absent("`--token` is neither env:NAME nor file:PATH".into());
         let reference = match &self.token {
             Some(text) => Some(SecretRef::parse(text).ok_or_else(invalid_reference)?),
             None => env_variable(TOKEN_VARIABLE).map(|_| SecretRef::Env(TOKEN_VARIABLE.into())),
@@ -243,7 +244,7 @@ impl ApiAddress {
                 .as_ref()
                 .filter(|api| api.listen.port() != 0);
             let api = api.ok_or_else(|| {
-                AdminClientError::Absent(format!(
+                CommandError::Absent(format!(
                     "{} has no [api] section with a fixed port\nhint: add one and restart the gateway, or pass `--api URL`",
                     config.display()
                 ))
@@ -253,7 +254,7 @@ impl ApiAddress {
                 found = Some(load_token(reference, &fetched)?);
             }
             let certificate = loaded.settings.own_certificate(TlsListener::Api);
-            let certificate = certificate.map_err(AdminClientError::other)?;
+            let certificate = certificate.map_err(CommandError::other)?;
             let scheme = if certificate.is_some() {
                 "https"
             } else {
@@ -265,10 +266,10 @@ impl ApiAddress {
             )
         };
         let (endpoint, path) = Endpoint::from_url(&url, certificate).map_err(|error| {
-            AdminClientError::Absent(format!("the URL of the API cannot be used: {error}"))
+            CommandError::Absent(format!("the URL of the API cannot be used: {error}"))
         })?;
         let missing_token_error = || {
-            AdminClientError::Absent(format!(
+            CommandError::Absent(format!(
                 "the API needs a token\nhint: pass `--token file:PATH`, or set {TOKEN_VARIABLE}"
             ))
         };
@@ -356,7 +357,7 @@ impl ApiClient {
         let response =
             runtime()?.block_on(async { tokio::time::timeout(TIMEOUT, pending_response).await });
         let response = response.map_err(|_| {
-            AdminClientError::Absent("the API did not respond within 2 minutes".into())
+            CommandError::Absent("the API did not respond within 2 minutes".into())
         })??;
         let body = match response.status.as_u16() {
             204 => {
@@ -375,7 +376,7 @@ impl ApiClient {
                 plan: (response.headers.get(PLAN_HEADER))
                     .and_then(|id| Some(escape::line(id.to_str().ok()?))),
             }),
-            body => Err(AdminClientError::Api(
+            body => Err(CommandError::Api(
                 response.status,
                 body.as_ref().and_then(describe_problem).map_or_else(
                     || {

@@ -9,7 +9,8 @@ use serde_json::Value;
 
 use super::objects::DESTINATIONS;
 use super::{ApiOptions, ObjectName, percent_encode, print};
-use crate::cli::admin_client::{AdminClientError, load_running_config};
+use crate::cli::admin_client::load_running_config;
+use crate::cli::command_error::CommandError;
 
 /// Returns whether the user has asked for the API, in a command for the destination `name`.
 pub(in crate::cli) fn is_requested(name: &str, options: &ApiOptions, config: &Path) -> bool {
@@ -36,7 +37,7 @@ pub(in crate::cli) fn list(
     options: &ApiOptions,
     config: &Path,
     out: &mut dyn Write,
-) -> Result<(), AdminClientError> {
+) -> Result<(), CommandError> {
     DESTINATIONS.list(&options.connect(config)?, tenant, out)
 }
 
@@ -47,7 +48,7 @@ pub(in crate::cli) fn run(
     options: &ApiOptions,
     config: &Path,
     out: &mut dyn Write,
-) -> Result<(), AdminClientError> {
+) -> Result<(), CommandError> {
     let client = if name.contains('/') {
         options.connect(config)
     } else {
@@ -74,7 +75,7 @@ pub(in crate::cli) fn run(
         }
     })?;
     match body.get("error") {
-        Some(_) => Err(AdminClientError::Absent(format!(
+        Some(_) => Err(CommandError::Absent(format!(
             "{}\nhint: {}",
             text("error"),
             text("hint")

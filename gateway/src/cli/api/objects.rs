@@ -10,7 +10,7 @@ use super::client::{ApiClient, ApiResponse, with_plan};
 use super::recover::RecoverArgs;
 use super::settings::{SettingsArgs, read_secret};
 use super::{ApiArgs, ApiCommand, ObjectName, parse_name, print};
-use crate::cli::admin_client::AdminClientError;
+use crate::cli::command_error::CommandError;
 use crate::cli::plan::PlanArgs;
 
 /// A kind of object that tenants have.
@@ -151,7 +151,7 @@ pub(super) fn update(
     path: &str,
     schema: &str,
     change: &SettingsArgs,
-) -> Result<ApiResponse, AdminClientError> {
+) -> Result<ApiResponse, CommandError> {
     let mut current_object = client.send(Method::GET, path, None, &Value::Null)?;
     let settings = change.apply(schema, current_object.body["settings"].take())?;
     let target = with_plan(path, &change.plan);
@@ -164,7 +164,7 @@ pub(super) fn create(
     client: &ApiClient,
     path: &str,
     settings: &Value,
-) -> Result<ApiResponse, AdminClientError> {
+) -> Result<ApiResponse, CommandError> {
     let precondition = (header::IF_NONE_MATCH, HeaderValue::from_static("*"));
     client.send(Method::PUT, path, Some(precondition), settings)
 }
@@ -175,7 +175,7 @@ impl ObjectKind {
         client: &ApiClient,
         tenant: &str,
         out: &mut dyn Write,
-    ) -> Result<(), AdminClientError> {
+    ) -> Result<(), CommandError> {
         let body = client.get(&format!("tenants/{tenant}/{}s", self.noun))?;
         let columns = [
             ("NAME", "/name"),
@@ -208,7 +208,7 @@ impl ObjectKind {
 }
 
 impl ApiCommand for (&ObjectCommand, ObjectKind) {
-    fn call(&self, out: &mut dyn Write, err: &mut dyn Write) -> Result<(), AdminClientError> {
+    fn call(&self, out: &mut dyn Write, err: &mut dyn Write) -> Result<(), CommandError> {
         let (command, ObjectKind { noun, schema, .. }) = *self;
         let (NamedObject { object, api }, plan) = match command {
             ObjectCommand::Show(named) => (named, &PlanArgs::default()),
@@ -256,7 +256,7 @@ impl ApiCommand for (&ObjectCommand, ObjectKind) {
 }
 
 impl ApiCommand for SourcesCommand {
-    fn call(&self, out: &mut dyn Write, err: &mut dyn Write) -> Result<(), AdminClientError> {
+    fn call(&self, out: &mut dyn Write, err: &mut dyn Write) -> Result<(), CommandError> {
         match self {
             Self::List(named) => SOURCES.list(&named.api.connect()?, &named.tenant, out),
             Self::Object(command) => (command, SOURCES).call(out, err),
@@ -268,7 +268,7 @@ impl ApiCommand for SourcesCommand {
                 overlap,
             } => {
                 let client = named.api.connect()?;
-                let value = read_secret(value).map_err(AdminClientError::Absent)?;
+                let value = read_secret(value).map_err(CommandError::Absent)?;
                 let path = format!("{}/secrets/{secret}", named.object.path("sources"));
                 let body = client.call(
                     Method::PUT,
@@ -285,7 +285,7 @@ impl ApiCommand for SourcesCommand {
 }
 
 impl ApiCommand for ApiRoutesCommand {
-    fn call(&self, out: &mut dyn Write, err: &mut dyn Write) -> Result<(), AdminClientError> {
+    fn call(&self, out: &mut dyn Write, err: &mut dyn Write) -> Result<(), CommandError> {
         match self {
             Self::List(named) => ROUTES.list(&named.api.connect()?, &named.tenant, out),
             Self::Object(command) => (command, ROUTES).call(out, err),

@@ -12,7 +12,7 @@ use http::Method;
 use serde_json::{Value, json};
 
 use super::{ApiArgs, ApiClient, ApiCommand, parse_name, print};
-use crate::cli::admin_client::AdminClientError;
+use crate::cli::command_error::CommandError;
 use crate::cli::help;
 
 /// The API's limit for a plugin.
@@ -83,10 +83,10 @@ impl UploadChange {
         &self,
         path: &str,
         done: &str,
-        send: impl FnOnce(&ApiClient, &str) -> Result<Value, AdminClientError>,
+        send: impl FnOnce(&ApiClient, &str) -> Result<Value, CommandError>,
         out: &mut dyn Write,
         err: &mut dyn Write,
-    ) -> Result<(), AdminClientError> {
+    ) -> Result<(), CommandError> {
         let client = self.api.connect()?;
         let (dry_run, force) = (self.dry_run, self.force);
         let target = format!("plugins/{path}?dry_run={dry_run}&force={force}");
@@ -106,12 +106,12 @@ impl UploadChange {
 }
 
 /// Makes the API's hints name the flags of these commands.
-fn rewrite_hints_for_cli(error: AdminClientError) -> AdminClientError {
+fn rewrite_hints_for_cli(error: CommandError) -> CommandError {
     match error {
-        AdminClientError::Api(status, text) => {
+        CommandError::Api(status, text) => {
             let text = text.replace("`?force=true`", "`--force`");
             let text = text.replace("use that name in the path", "pass it with `--name`");
-            AdminClientError::Api(status, text)
+            CommandError::Api(status, text)
         }
         other => other,
     }
@@ -154,13 +154,13 @@ fn print_versions(plugin: &Value, out: &mut dyn Write) -> io::Result<()> {
 }
 
 impl ApiCommand for UploadsCommand {
-    fn call(&self, out: &mut dyn Write, err: &mut dyn Write) -> Result<(), AdminClientError> {
+    fn call(&self, out: &mut dyn Write, err: &mut dyn Write) -> Result<(), CommandError> {
         match self {
             Self::Upload { file, name, change } => {
                 let (name, content) =
                     read_plugin_file(file, name.as_deref()).map_err(|message| {
                         let text = format!("{}: {message}", file.display());
-                        AdminClientError::Absent(escape::lines(&text))
+                        CommandError::Absent(escape::lines(&text))
                     })?;
                 let send = |client: &ApiClient, target: &str| client.upload(target, content);
                 change.run(&name, &format!("uploaded {name}"), send, out, err)

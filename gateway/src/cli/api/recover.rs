@@ -12,7 +12,8 @@ use http::Method;
 use serde_json::json;
 
 use super::{ApiArgs, ApiCommand, ObjectName, parse};
-use crate::cli::admin_client::{AdminClientError, runtime};
+use crate::cli::admin_client::runtime;
+use crate::cli::command_error::CommandError;
 use crate::cli::times::{format_time, parse_time};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(300);
@@ -60,7 +61,7 @@ fn summary(run: &RecoveryRun) -> String {
 }
 
 impl ApiCommand for RecoverArgs {
-    fn call(&self, out: &mut dyn Write, err: &mut dyn Write) -> Result<(), AdminClientError> {
+    fn call(&self, out: &mut dyn Write, err: &mut dyn Write) -> Result<(), CommandError> {
         let client = self.api.connect()?;
         let path = format!("{}/recovery", self.source.path("sources"));
         let request = json!({ "since": Timestamp(self.since.millis), "count_only": self.dry_run });
@@ -68,9 +69,7 @@ impl ApiCommand for RecoverArgs {
             let status = parse::<RecoveryStatus>(body)?;
             let run = status.requested.map(|run| (run, status.comparison));
             run.ok_or_else(|| {
-                AdminClientError::other(
-                    "the run has ended, because the source's `recover` has changed",
-                )
+                CommandError::other("the run has ended, because the source's `recover` has changed")
             })
         };
         let (mut run, mut comparison) = requested(client.call(Method::POST, &path, &request)?)?;
@@ -92,6 +91,6 @@ impl ApiCommand for RecoverArgs {
             writeln!(err, "warning: {}", escape::lines(&warning))?;
         }
         run.error
-            .map_or(Ok(()), |error| Err(AdminClientError::other(error)))
+            .map_or(Ok(()), |error| Err(CommandError::other(error)))
     }
 }

@@ -10,7 +10,7 @@ use hookgate_message::escape;
 use hookgate_plugin_host::file::json_text;
 use serde_json::{Map, Value};
 
-use crate::cli::admin_client::AdminClientError;
+use crate::cli::command_error::CommandError;
 use crate::cli::plan::PlanArgs;
 
 /// The API's limit for a body.
@@ -190,9 +190,9 @@ impl SettingsArgs {
     }
 
     /// Returns the settings after the change. `schema` is the name of their schema.
-    pub(super) fn apply(&self, schema: &str, current: Value) -> Result<Value, AdminClientError> {
+    pub(super) fn apply(&self, schema: &str, current: Value) -> Result<Value, CommandError> {
         let setting_error = |location: &str, message| {
-            AdminClientError::Absent(format!("{}: {message}", escape::line(location)))
+            CommandError::Absent(format!("{}: {message}", escape::line(location)))
         };
         let mut settings = match &self.file {
             Some(path) => read_file(path)

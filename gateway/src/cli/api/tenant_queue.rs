@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use super::objects::NamedTenant;
 use super::{ApiCommand, print};
-use crate::cli::admin_client::AdminClientError;
+use crate::cli::command_error::CommandError;
 
 /// The arguments of `tenants queue`.
 #[derive(Debug, Args)]
@@ -31,7 +31,7 @@ fn describe(name: &Value) -> String {
 }
 
 impl ApiCommand for QueueArgs {
-    fn call(&self, out: &mut dyn Write, err: &mut dyn Write) -> Result<(), AdminClientError> {
+    fn call(&self, out: &mut dyn Write, err: &mut dyn Write) -> Result<(), CommandError> {
         let client = self.named.api.connect()?;
         let tenant = &self.named.tenant;
         let path = format!("tenants/{tenant}/queue");

@@ -17,7 +17,7 @@ use super::objects::{NamedTenant, create, update};
 use super::settings::SettingsArgs;
 use super::tenant_queue::QueueArgs;
 use super::{ApiArgs, ApiCommand, print, with_plan};
-use crate::cli::admin_client::AdminClientError;
+use crate::cli::command_error::CommandError;
 use crate::cli::plan::PlanArgs;
 
 /// The subcommands of `tenants`.
@@ -94,7 +94,7 @@ fn update_tenant(
     settings: &Value,
     plan: &PlanArgs,
     output: (&mut dyn Write, &mut dyn Write),
-) -> Result<(), AdminClientError> {
+) -> Result<(), CommandError> {
     let client = named.api.connect()?;
     let path = format!("tenants/{}", named.tenant);
     // A misspelled name must not create a tenant.
@@ -135,7 +135,7 @@ fn show_or_set(
     settings: &SettingsArgs,
     output: (&mut dyn Write, &mut dyn Write),
     describe_defaults: impl FnOnce(&Value) -> String,
-) -> Result<(), AdminClientError> {
+) -> Result<(), CommandError> {
     let client = named.api.connect()?;
     let path = format!("tenants/{}/{name}", named.tenant);
     let response = if settings.is_empty() {
@@ -153,7 +153,7 @@ fn show_or_set(
     })
 }
 
-fn list(api: &ApiArgs, out: &mut dyn Write) -> Result<(), AdminClientError> {
+fn list(api: &ApiArgs, out: &mut dyn Write) -> Result<(), CommandError> {
     let client = api.connect()?;
     let body = client.list("tenants", None)?;
     let columns = [
@@ -169,7 +169,7 @@ fn list(api: &ApiArgs, out: &mut dyn Write) -> Result<(), AdminClientError> {
 }
 
 impl ApiCommand for TenantsCommand {
-    fn call(&self, out: &mut dyn Write, err: &mut dyn Write) -> Result<(), AdminClientError> {
+    fn call(&self, out: &mut dyn Write, err: &mut dyn Write) -> Result<(), CommandError> {
         let client_and_path = |named: &NamedTenant| {
             named
                 .api

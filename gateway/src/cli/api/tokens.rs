@@ -7,7 +7,7 @@ use http::Method;
 use serde_json::{Value, json};
 
 use super::{ApiArgs, ApiCommand, parse_name, print};
-use crate::cli::admin_client::AdminClientError;
+use crate::cli::command_error::CommandError;
 
 /// The subcommands of `tokens`.
 #[derive(Debug, Subcommand)]
@@ -48,7 +48,7 @@ pub enum TokensCommand {
 }
 
 impl ApiCommand for TokensCommand {
-    fn call(&self, out: &mut dyn Write, err: &mut dyn Write) -> Result<(), AdminClientError> {
+    fn call(&self, out: &mut dyn Write, err: &mut dyn Write) -> Result<(), CommandError> {
         let (Self::List { api, .. } | Self::Create { api, .. } | Self::Revoke { api, .. }) = self;
         let client = api.connect()?;
         match self {

@@ -20,7 +20,8 @@ use hookgate_repair::store::LocalStore;
 use hookgate_service::stores::StorePair;
 use http::{StatusCode, header};
 
-use crate::cli::admin_client::{AdminAddress, AdminClient, AdminClientError, runtime};
+use crate::cli::admin_client::{AdminAddress, AdminClient, runtime};
+use crate::cli::command_error::CommandError;
 
 /// The maximum number of bytes of an error response that are printed.
 const MAX_REASON_BYTES: u64 = 1024;
@@ -47,7 +48,7 @@ impl BackupSource {
 }
 
 /// Takes a snapshot of, or locks, every store that exists, in the order of [`BackupStore::ALL`].
-pub(super) fn open(admin: &AdminAddress) -> Result<Vec<BackupSource>, AdminClientError> {
+pub(super) fn open(admin: &AdminAddress) -> Result<Vec<BackupSource>, CommandError> {
     let Some(settings) = admin.running_settings()? else {
         let download = start_download(&admin.resolve()?)?;
         if let Some(omitted) = download.head.headers.get(OMITTED_HEADER) {
@@ -92,7 +93,7 @@ fn request_from_running_process(
     store: BackupStore,
     directory: &Path,
     admin: &AdminAddress,
-) -> Result<BackupSource, AdminClientError> {
+) -> Result<BackupSource, CommandError> {
     let in_use = |cause: String| BackupError::InUse {
         path: match store {
             BackupStore::Data => directory.to_owned(),
@@ -120,7 +121,7 @@ fn request_from_running_process(
     }
 }
 
-fn start_download(client: &AdminClient) -> Result<Download, AdminClientError> {
+fn start_download(client: &AdminClient) -> Result<Download, CommandError> {
     let mut download = Download::start(runtime()?, client.token.as_ref(), client.address, PATH)?;
     let status = download.head.status;
     let headers = &download.head.headers;
@@ -140,7 +141,7 @@ fn start_download(client: &AdminClient) -> Result<Download, AdminClientError> {
             .read_to_string(&mut text);
         escape::line(text.trim_end())
     };
-    Err(AdminClientError::Refused(format!("{status}: {reason}")))
+    Err(CommandError::Refused(format!("{status}: {reason}")))
 }
 
 fn source_from_download(download: Download) -> Result<BackupSource, BackupError> {

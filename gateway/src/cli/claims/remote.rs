@@ -10,14 +10,10 @@ use http::{Method, StatusCode};
 use serde_json::json;
 
 use super::{ClaimsError, FoundClaim};
-use crate::cli::admin_client::AdminClientError;
 use crate::cli::api::{ApiClient, parse, with_query};
+use crate::cli::command_error::CommandError;
 
-fn inspect(
-    api: &ApiClient,
-    event: &str,
-    should_forget: bool,
-) -> Result<ClaimReport, AdminClientError> {
+fn inspect(api: &ApiClient, event: &str, should_forget: bool) -> Result<ClaimReport, CommandError> {
     if should_forget {
         parse(api.call(Method::POST, "claims/forget", &json!({ "event": event }))?)
     } else {
@@ -48,7 +44,7 @@ pub(super) fn find(
     )) {
         Ok(mut page) => parse(page["items"].take())?,
         // The history is off, or the tenant does not exist.
-        Err(AdminClientError::Api(StatusCode::CONFLICT | StatusCode::NOT_FOUND, _)) => Vec::new(),
+        Err(CommandError::Api(StatusCode::CONFLICT | StatusCode::NOT_FOUND, _)) => Vec::new(),
         Err(error) => return Err(error.into()),
     };
     let ids: BTreeSet<_> = events.into_iter().map(|event| event.id).collect();

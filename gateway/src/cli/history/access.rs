@@ -12,8 +12,8 @@ use uuid::Uuid;
 
 use super::remote::RemoteHistory;
 use crate::cli::ConfigFile;
-use crate::cli::admin_client::{AdminClientError, Result};
 use crate::cli::api::WHO_NOT_SUPPORTED;
+use crate::cli::command_error::{CommandError, Result};
 use crate::cli::operator::operator;
 
 /// The methods are those of [`HistoryStore`].
@@ -26,7 +26,7 @@ impl History {
     /// Returns the name for an audit record, given the value of `--who`.
     pub fn operator(&self, operator_name: Option<&str>) -> Result<String> {
         match (self, operator_name) {
-            (Self::Remote(_), Some(_)) => Err(AdminClientError::other(WHO_NOT_SUPPORTED)),
+            (Self::Remote(_), Some(_)) => Err(CommandError::other(WHO_NOT_SUPPORTED)),
             _ => Ok(operator(operator_name)),
         }
     }

@@ -8,8 +8,8 @@ use hookgate_message::escape;
 
 use super::access::History;
 use super::{SourceFilter, count_with_noun, find, parse_non_empty, write_json};
-use crate::cli::admin_client::AdminClientError;
 use crate::cli::api::OptionalApi;
+use crate::cli::command_error::CommandError;
 use crate::cli::plan::{PlanArgs, plan_id};
 use crate::cli::progress::Progress;
 
@@ -41,13 +41,13 @@ impl EraseCommand {
         history: &mut History,
         id: &str,
         err: &mut dyn Write,
-    ) -> Result<Filter, AdminClientError> {
+    ) -> Result<Filter, CommandError> {
         let (timelines, _) = find(history, id, &self.within, err)?;
         let source = &timelines[0].source;
         if let Some(other) = timelines.iter().find(|timeline| timeline.source != *source) {
             let source = escape::line(source);
             let other_source = escape::line(&other.source);
-            return Err(AdminClientError::Absent(format!(
+            return Err(CommandError::Absent(format!(
                 "both {source} and {other_source} have an event with this id\nhint: select one with `--tenant` or `--source`"
             )));
         }
@@ -58,11 +58,7 @@ impl EraseCommand {
         })
     }
 
-    pub(super) fn run(
-        &self,
-        out: &mut dyn Write,
-        err: &mut dyn Write,
-    ) -> Result<(), AdminClientError> {
+    pub(super) fn run(&self, out: &mut dyn Write, err: &mut dyn Write) -> Result<(), CommandError> {
         let mut history = self.within.open(&self.api)?;
         let scope_filter = match &self.id {
             Some(id) => self.source_of(&mut history, id, err)?,
@@ -79,7 +75,7 @@ impl EraseCommand {
         };
         if self.plan.plan.is_some() {
             let count = history.erase(self.id.as_deref(), &scope_filter, true, drop)?;
-            (self.plan.check(&plan_for(count))).map_err(AdminClientError::other)?;
+            (self.plan.check(&plan_for(count))).map_err(CommandError::other)?;
         }
         if !self.plan.dry_run {
             let record = CommandRecord {

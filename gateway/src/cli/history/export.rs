@@ -8,7 +8,7 @@ use serde::Serialize;
 
 use super::filter::{self, EventFilter};
 use super::{count_with_noun, warn_of_gaps};
-use crate::cli::admin_client::AdminClientError;
+use crate::cli::command_error::CommandError;
 use crate::cli::progress::Progress;
 
 #[derive(Serialize)]
@@ -22,7 +22,7 @@ pub(super) fn run(
     events: &EventFilter,
     out: &mut dyn Write,
     err: &mut dyn Write,
-) -> Result<(), AdminClientError> {
+) -> Result<(), CommandError> {
     let mut history = events.open()?;
     let filter = events.filter(&mut history)?;
     let selection = filter.before(filter::arrival_cutoff(&mut history, &filter)?);
@@ -68,7 +68,7 @@ pub(super) fn run(
     if damaged_payloads.is_empty() {
         return Ok(());
     }
-    Err(AdminClientError::other(format!(
+    Err(CommandError::other(format!(
         "the export lacks {}, because {}",
         count_with_noun(damaged_payloads.len() as u64, "payload"),
         HistoryError::Damaged

@@ -7,9 +7,10 @@ use hookgate_history::{ACCOUNT_FIELD, Filter, Order, RemovedPeriod, State};
 
 use super::access::History;
 use super::{SourceFilter, only_tenant, parse_non_empty};
-use crate::cli::admin_client::{AdminClientError, load_running_config};
+use crate::cli::admin_client::load_running_config;
 use crate::cli::api::OptionalApi;
 use crate::cli::api::accounts::account;
+use crate::cli::command_error::CommandError;
 use crate::cli::times::parse_time;
 
 /// The arguments that select events.
@@ -57,13 +58,13 @@ fn parse_field_filter(text: &str) -> Result<(String, String), &'static str> {
 }
 
 impl EventFilter {
-    pub(super) fn open(&self) -> Result<History, AdminClientError> {
+    pub(super) fn open(&self) -> Result<History, CommandError> {
         self.within.open(&self.api)
     }
 
     /// Returns the full name of `--destination`. If the filter selects one tenant, a name that no global destination has or had
     /// is that of the tenant's own.
-    fn full_destination(&self, history: &mut History) -> Result<Option<String>, AdminClientError> {
+    fn full_destination(&self, history: &mut History) -> Result<Option<String>, CommandError> {
         let name = self.destination.as_ref().filter(|name| !name.contains('/'));
         let scope_filter = self.within.filter();
         let Some((tenant, name)) = only_tenant(&scope_filter).zip(name) else {
@@ -94,7 +95,7 @@ impl EventFilter {
     }
 
     /// Returns the filter, and warns if its period is empty.
-    pub(super) fn filter(&self, history: &mut History) -> Result<Filter, AdminClientError> {
+    pub(super) fn filter(&self, history: &mut History) -> Result<Filter, CommandError> {
         let period = Period::new(self.since, self.until);
         flag::warn(period.warning());
         let account = self
@@ -116,10 +117,7 @@ impl EventFilter {
 }
 
 /// Returns the time before which the events that match now have arrived.
-pub(super) fn arrival_cutoff(
-    history: &mut History,
-    filter: &Filter,
-) -> Result<u64, AdminClientError> {
+pub(super) fn arrival_cutoff(history: &mut History, filter: &Filter) -> Result<u64, CommandError> {
     let newest = history
         .search(filter, Order::NewestFirst, None, 1)?
         .events

@@ -17,8 +17,8 @@ use uuid::Uuid;
 
 use super::arguments::query_parameters;
 use super::only_tenant;
-use crate::cli::admin_client::{AdminClientError, Result};
 use crate::cli::api::{ApiClient, parse, percent_encode, with_query};
+use crate::cli::command_error::{CommandError, Result};
 
 pub(super) struct RemoteHistory(pub ApiClient);
 
@@ -42,7 +42,7 @@ struct ReplayPage {
 /// Returns a job and its failures, or `None` if the API has no such job.
 fn optional_job(response: Result<Value>) -> Result<Option<(Replay, Vec<ReplayFailure>)>> {
     match response {
-        Err(AdminClientError::Api(StatusCode::NOT_FOUND, _)) => Ok(None),
+        Err(CommandError::Api(StatusCode::NOT_FOUND, _)) => Ok(None),
         response => convert::replay(parse(response?)?).map(Some),
     }
 }
@@ -57,13 +57,12 @@ impl RemoteHistory {
             "destinations/{}/status",
             percent_encode(destination)
         )) {
-            Err(AdminClientError::Api(StatusCode::NOT_FOUND, _)) => Ok(Some(false)),
+            Err(CommandError::Api(StatusCode::NOT_FOUND, _)) => Ok(Some(false)),
             // The API has found the destination, but cannot read the parking store.
             Ok(_)
-            | Err(AdminClientError::Api(
-                StatusCode::CONFLICT | StatusCode::SERVICE_UNAVAILABLE,
-                _,
-            )) => Ok(Some(true)),
+            | Err(CommandError::Api(StatusCode::CONFLICT | StatusCode::SERVICE_UNAVAILABLE, _)) => {
+                Ok(Some(true))
+            }
             Err(error) => Err(error),
         }
     }

@@ -12,8 +12,9 @@ use serde::Serialize;
 use super::access::History;
 use super::filter::{self, EventFilter};
 use super::{count_with_noun, only_tenant, parse_non_empty, replays, warn_of_gaps, write_json};
-use crate::cli::admin_client::{AdminClientError, load_running_config};
+use crate::cli::admin_client::load_running_config;
 use crate::cli::api::print_warnings;
+use crate::cli::command_error::CommandError;
 use crate::cli::operator::parse_note;
 use crate::cli::progress::Progress;
 
@@ -77,7 +78,7 @@ impl Preview {
         history: &mut History,
         request: &ReplayRequest,
         err: &mut dyn Write,
-    ) -> Result<Self, AdminClientError> {
+    ) -> Result<Self, CommandError> {
         let counts = match history {
             History::Local(store) => {
                 let counts = Self::count(store, request, err)?;
@@ -122,7 +123,7 @@ impl Preview {
         store: &mut HistoryStore,
         request: &ReplayRequest,
         err: &mut dyn Write,
-    ) -> Result<Self, AdminClientError> {
+    ) -> Result<Self, CommandError> {
         let filter = &request.selection();
         let mut preview = Self::default();
         let mut progress = Progress::start();
@@ -183,9 +184,9 @@ impl Preview {
 impl ReplayCommand {
     /// Returns the tenant that owns a destination. Fails if the configuration has destinations, but not this one.
     /// Without any, they may be in a worker's own file.
-    fn owner_of(&self, history: &History, name: &str) -> Result<Option<String>, AdminClientError> {
+    fn owner_of(&self, history: &History, name: &str) -> Result<Option<String>, CommandError> {
         let unknown_destination_error = || {
-            AdminClientError::Absent(format!(
+            CommandError::Absent(format!(
                 "the configuration has no destination `{}`\n\
                  hint: `hookgate destinations list` prints the names; a tenant's destination is TENANT/NAME",
                 escape::line(name)
@@ -208,7 +209,7 @@ impl ReplayCommand {
         {
             fetched.fetch_secrets(&loaded.settings, api.secrets());
             let (control, problems) = loaded.control(&fetched);
-            let control = control.ok_or(AdminClientError::Config(problems))?;
+            let control = control.ok_or(CommandError::Config(problems))?;
             let store = ControlStore::open_existing(&control.location)?;
             if store
                 .map(|store| store.has_destination(&control.keys, tenant, local_name))
@@ -233,9 +234,9 @@ impl ReplayCommand {
         history: &History,
         name: String,
         filter: &Filter,
-    ) -> Result<(String, Option<String>), AdminClientError> {
+    ) -> Result<(String, Option<String>), CommandError> {
         match (self.owner_of(history, &name), only_tenant(filter)) {
-            (Err(AdminClientError::Absent(_)), Some(tenant)) if !name.contains('/') => {
+            (Err(CommandError::Absent(_)), Some(tenant)) if !name.contains('/') => {
                 let full_name = format!("{tenant}/{name}");
                 Ok((full_name.clone(), self.owner_of(history, &full_name)?))
             }
@@ -243,11 +244,11 @@ impl ReplayCommand {
         }
     }
 
-    fn request(&self, history: &mut History) -> Result<ReplayRequest, AdminClientError> {
+    fn request(&self, history: &mut History) -> Result<ReplayRequest, CommandError> {
         let mut filter = self.events.filter(history)?;
         if filter == Filter::default() && !self.all && !self.dry_run {
             let message = "no events are selected\nhint: add a filter such as `--since 1d`, or select all events with `--all`";
-            return Err(AdminClientError::Absent(message.into()));
+            return Err(CommandError::Absent(message.into()));
         }
         let destination_name = self.to.clone().or_else(|| filter.destination.clone());
         let (to, owner) = destination_name
@@ -260,7 +261,7 @@ impl ReplayCommand {
             if *filter.tenant.get_or_insert_with(|| owner.clone()) != owner
                 || (names_another && filter::arrival_cutoff(history, &filter)? == 0)
             {
-                return Err(AdminClientError::Absent(format!(
+                return Err(CommandError::Absent(format!(
                     "a destination of the tenant {owner} can get only that tenant's events"
                 )));
             }
@@ -277,11 +278,7 @@ impl ReplayCommand {
         })
     }
 
-    pub(super) fn run(
-        &self,
-        out: &mut dyn Write,
-        err: &mut dyn Write,
-    ) -> Result<(), AdminClientError> {
+    pub(super) fn run(&self, out: &mut dyn Write, err: &mut dyn Write) -> Result<(), CommandError> {
         let mut history = self.events.open()?;
         let request = self.request(&mut history)?;
         let preview = Preview::read(&mut history, &request, err)?;

@@ -12,8 +12,9 @@ use serde_json::json;
 
 use super::access::History;
 use super::{count_with_noun, filter, open, parse_name, warn_of_gaps, write_json};
-use crate::cli::admin_client::{AdminClientError, exit_code, runtime};
+use crate::cli::admin_client::runtime;
 use crate::cli::api::OptionalApi;
+use crate::cli::command_error::{CommandError, exit_code};
 use crate::cli::operator::parse_note;
 use crate::cli::progress::Progress;
 use crate::cli::{ConfigFile, help};
@@ -128,15 +129,15 @@ pub(in crate::cli) fn run(
     exit_code(result, err)
 }
 
-fn require_replay<T>(replay: Option<T>, id: u64) -> Result<T, AdminClientError> {
+fn require_replay<T>(replay: Option<T>, id: u64) -> Result<T, CommandError> {
     replay.ok_or_else(|| {
-        AdminClientError::Absent(format!(
+        CommandError::Absent(format!(
             "there is no replay {id}\nhint: `hookgate replays list` prints the jobs"
         ))
     })
 }
 
-fn list(replays: &[Replay], json: bool, out: &mut dyn Write) -> Result<(), AdminClientError> {
+fn list(replays: &[Replay], json: bool, out: &mut dyn Write) -> Result<(), CommandError> {
     let now = SystemClock.wall_ms();
     if json {
         let replays: Vec<_> = replays
@@ -155,11 +156,11 @@ fn cancel(
     json: bool,
     out: &mut dyn Write,
     err: &mut dyn Write,
-) -> Result<(), AdminClientError> {
+) -> Result<(), CommandError> {
     let now = SystemClock.wall_ms();
     let replay = require_replay(history.cancel_replay(id, operator_name)?, id)?;
     if replay.cancelled.is_none() {
-        return Err(AdminClientError::Absent(format!(
+        return Err(CommandError::Absent(format!(
             "replay {id} has already ended"
         )));
     }
@@ -199,13 +200,13 @@ fn progress_line(replay: &Replay, state: ReplayState, names_obstacle: bool) -> S
 }
 
 /// Shows a job's progress until it has ended.
-fn follow(history: &mut History, id: u64, err: &mut dyn Write) -> Result<(), AdminClientError> {
+fn follow(history: &mut History, id: u64, err: &mut dyn Write) -> Result<(), CommandError> {
     let runtime = runtime()?;
     let mut progress = Progress::start();
     let started_at = Instant::now();
     loop {
         let replay = history.replay(id, 0).map_err(|error| {
-            AdminClientError::Absent(format!(
+            CommandError::Absent(format!(
                 "{error}\nhint: the job continues; run `hookgate replays show {id} --follow`"
             ))
         });
@@ -239,7 +240,7 @@ impl ShowOptions {
         id: u64,
         out: &mut dyn Write,
         err: &mut dyn Write,
-    ) -> Result<(), AdminClientError> {
+    ) -> Result<(), CommandError> {
         if self.follow {
             follow(history, id, err)?;
         }
@@ -265,12 +266,12 @@ impl ShowOptions {
             "event",
         );
         match replay.state(now) {
-            ReplayState::Failed if self.follow => Err(AdminClientError::Absent(format!(
+            ReplayState::Failed if self.follow => Err(CommandError::Absent(format!(
                 "{undelivered} of replay {id} did not arrive"
             ))),
-            ReplayState::Cancelled if self.follow => Err(AdminClientError::Absent(format!(
-                "replay {id} was cancelled"
-            ))),
+            ReplayState::Cancelled if self.follow => {
+                Err(CommandError::Absent(format!("replay {id} was cancelled")))
+            }
             _ => Ok(()),
         }
     }

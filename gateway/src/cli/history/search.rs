@@ -9,14 +9,15 @@ use std::time::Duration;
 use hookgate_history::{EventSummary, Filter, Gap, MAX_PAGE, Order, Page, State};
 use hookgate_message::escape;
 use hookgate_process::clock::{Clock as _, SystemClock, millis};
+use term::TermArgs;
 use uuid::Uuid;
 
 use super::access::History;
 use super::filter::EventFilter;
 use super::{count_with_noun, format_time, warn_of_gaps, write_json};
-use crate::cli::admin_client::{AdminClientError, runtime};
+use crate::cli::admin_client::runtime;
+use crate::cli::command_error::CommandError;
 use crate::cli::table;
-use term::TermArgs;
 
 /// The interval at which `--follow` searches.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
@@ -94,11 +95,7 @@ fn write_page(page: &Page, out: &mut dyn Write) -> io::Result<()> {
 }
 
 impl SearchCommand {
-    pub(super) fn run(
-        &self,
-        out: &mut dyn Write,
-        err: &mut dyn Write,
-    ) -> Result<(), AdminClientError> {
+    pub(super) fn run(&self, out: &mut dyn Write, err: &mut dyn Write) -> Result<(), CommandError> {
         let mut store = self.events.open()?;
         let filter = self.events.filter(&mut store)?;
         let config = &self.events.within.file.config;
@@ -165,7 +162,7 @@ impl SearchCommand {
         first: &Page,
         out: &mut dyn Write,
         err: &mut dyn Write,
-    ) -> Result<(), AdminClientError> {
+    ) -> Result<(), CommandError> {
         let waits_for_worker = self.events.destination.is_some()
             || self
                 .events

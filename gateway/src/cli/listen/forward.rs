@@ -14,7 +14,7 @@ use serde_json::json;
 use tokio::time::sleep;
 
 use super::{ListenCommand, POLL_INTERVAL};
-use crate::cli::admin_client::AdminClientError;
+use crate::cli::command_error::CommandError;
 
 /// Maximum number of characters shown from the application's error response.
 const MAX_ERROR_CHARS: usize = 200;
@@ -44,14 +44,14 @@ impl<'a> EventForwarder<'a> {
         command: &'a ListenCommand,
         out: &'a mut dyn Write,
         err: &'a mut dyn Write,
-    ) -> Result<Self, AdminClientError> {
+    ) -> Result<Self, CommandError> {
         let forward_target = command.to.as_deref().map(|url| {
             let parsed = Endpoint::from_url(url, None);
             let parsed = parsed
                 .and_then(|(to, target)| Ok((to, target.parse().map_err(|_| UrlError::Form)?)));
             // The error does not quote the URL, which may contain a token.
             parsed.map_err(|error| {
-                AdminClientError::Absent(format!(
+                CommandError::Absent(format!(
                     "`--to`: {error}\nhint: write it as http://localhost:3000/hooks"
                 ))
             })
@@ -65,7 +65,7 @@ impl<'a> EventForwarder<'a> {
     }
 
     /// `place` follows the name of the source.
-    pub fn print_ready(&mut self, place: &str) -> Result<(), AdminClientError> {
+    pub fn print_ready(&mut self, place: &str) -> Result<(), CommandError> {
         let source = self.command.source.as_deref().unwrap_or("all sources");
         let target_note = self
             .to
@@ -83,7 +83,7 @@ impl<'a> EventForwarder<'a> {
         position: &str,
         message: &Message,
         advice: &str,
-    ) -> Result<(), AdminClientError> {
+    ) -> Result<(), CommandError> {
         let event = match Received::read(message) {
             Ok(event) => event,
             Err(error) => return self.print_line(&format!("{position}  skipped: {error}")),
@@ -116,7 +116,7 @@ impl<'a> EventForwarder<'a> {
     }
 
     /// Posts an event once, waiting until the application accepts a connection.
-    async fn post(&mut self, event: &Received<'_>, advice: &str) -> Result<(), AdminClientError> {
+    async fn post(&mut self, event: &Received<'_>, advice: &str) -> Result<(), CommandError> {
         let Some((to, target)) = self.to.clone() else {
             return Ok(());
         };
@@ -169,7 +169,7 @@ impl<'a> EventForwarder<'a> {
     }
 
     /// With `--json`, standard output has only events.
-    pub fn print_line(&mut self, line: &str) -> Result<(), AdminClientError> {
+    pub fn print_line(&mut self, line: &str) -> Result<(), CommandError> {
         let line = escape::line(line);
         Ok(if self.command.api.is_json() {
             writeln!(self.err, "{line}")

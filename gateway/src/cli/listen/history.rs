@@ -15,8 +15,9 @@ use tokio::runtime::Runtime;
 use tokio::time::sleep;
 
 use super::forward::{EventForwarder, to_message};
-use crate::cli::admin_client::{AdminClientError, runtime};
+use crate::cli::admin_client::runtime;
 use crate::cli::api::{ApiClient, ObjectName};
+use crate::cli::command_error::CommandError;
 use crate::cli::source;
 use crate::cli::times::format_time;
 
@@ -94,12 +95,12 @@ pub(super) struct HistoryFollower<'a> {
 }
 
 /// Returns whether a later request may succeed.
-fn is_transient(error: &AdminClientError) -> bool {
+fn is_transient(error: &CommandError) -> bool {
     match error {
-        AdminClientError::Api(status, _) => {
+        CommandError::Api(status, _) => {
             status.is_server_error() || *status == StatusCode::TOO_MANY_REQUESTS
         }
-        AdminClientError::Output(_) => false,
+        CommandError::Output(_) => false,
         _ => true,
     }
 }
@@ -109,7 +110,7 @@ fn tenant_to_follow(
     api: &ApiClient,
     source: &ObjectName,
     tenant: Option<String>,
-) -> Result<Option<String>, AdminClientError> {
+) -> Result<Option<String>, CommandError> {
     let name = source.to_string();
     if source::split_shared_source(&name).is_some() {
         api.get(&format!("tenants/{}/accounts?limit=1", source.tenant))?;
@@ -128,12 +129,12 @@ fn tenant_to_follow(
 }
 
 impl<'a> HistoryFollower<'a> {
-    pub fn new(api: ApiClient, forwarder: EventForwarder<'a>) -> Result<Self, AdminClientError> {
+    pub fn new(api: ApiClient, forwarder: EventForwarder<'a>) -> Result<Self, CommandError> {
         let command = forwarder.command;
         let mut tenant = command.tenant.clone().or(api.own_tenant()?.map(Into::into));
         let mut query = String::new();
         if let Some(source) = &command.source {
-            let name: ObjectName = source.parse().map_err(AdminClientError::other)?;
+            let name: ObjectName = source.parse().map_err(CommandError::other)?;
             tenant = tenant_to_follow(&api, &name, tenant)?;
             query = format!("source={name}&");
         }
@@ -148,9 +149,9 @@ impl<'a> HistoryFollower<'a> {
         })
     }
 
-    fn get<T: DeserializeOwned>(&self, path: &str) -> Result<T, AdminClientError> {
+    fn get<T: DeserializeOwned>(&self, path: &str) -> Result<T, CommandError> {
         serde_json::from_value(self.api.get(path)?).map_err(|error| {
-            AdminClientError::Absent(format!("the API's response cannot be read: {error}"))
+            CommandError::Absent(format!("the API's response cannot be read: {error}"))
         })
     }
 
@@ -159,7 +160,7 @@ impl<'a> HistoryFollower<'a> {
     }
 
     /// Returns the events that have not been seen, oldest first, and the gaps that have not been reported.
-    fn fetch_unseen(&mut self) -> Result<(Vec<Event>, Vec<Gap>), AdminClientError> {
+    fn fetch_unseen(&mut self) -> Result<(Vec<Event>, Vec<Gap>), CommandError> {
         let first_page = format!(
             "{}limit=1000&since={}",
             self.events,
@@ -187,7 +188,7 @@ impl<'a> HistoryFollower<'a> {
     }
 
     /// Moves the cursor past the events and gaps that exist now.
-    fn skip_earlier_events(&mut self) -> Result<(), AdminClientError> {
+    fn skip_earlier_events(&mut self) -> Result<(), CommandError> {
         let page: EventPage = self.get(&format!("{}limit=1", self.events))?;
         let newest_received_at = page.items.first().map_or(0, |event| event.received_at.0);
         self.cursor.since = newest_received_at.saturating_sub(millis(LOOK_BACK));
@@ -205,7 +206,7 @@ impl<'a> HistoryFollower<'a> {
         &self,
         event: &Event,
         polled: Instant,
-    ) -> Result<Option<EventMessage>, AdminClientError> {
+    ) -> Result<Option<EventMessage>, CommandError> {
         let path = format!(
             "tenants/{}/deliveries/{}/message",
             event.tenant, event.delivery
@@ -214,7 +215,7 @@ impl<'a> HistoryFollower<'a> {
             match self.get(&path) {
                 Ok(StoredMessage { message: None }) => {}
                 // The event has been erased.
-                Err(AdminClientError::Api(StatusCode::NOT_FOUND, _)) => return Ok(None),
+                Err(CommandError::Api(StatusCode::NOT_FOUND, _)) => return Ok(None),
                 result => return result.map(|stored| stored.message),
             }
             if event.body_bytes < LARGE_BODY_BYTES || polled.elapsed() >= LOOK_BACK {
@@ -225,14 +226,14 @@ impl<'a> HistoryFollower<'a> {
     }
 
     /// Returns whether events wait in the spill. They are recorded only when they leave it, under their time of arrival.
-    fn has_spill(&self) -> Result<bool, AdminClientError> {
+    fn has_spill(&self) -> Result<bool, CommandError> {
         Ok(match &self.tenant {
             Some(tenant) => self.api.get(&format!("tenants/{tenant}/usage"))?["spill"]["used"] != 0,
             None => self.api.get("queue")?["spilled_events"].as_u64() > Some(0),
         })
     }
 
-    fn poll(&mut self, has_failed: &mut bool) -> Result<(), AdminClientError> {
+    fn poll(&mut self, has_failed: &mut bool) -> Result<(), CommandError> {
         let started = Instant::now();
         let (events, gaps) = self.fetch_unseen()?;
         for gap in gaps {
@@ -265,7 +266,7 @@ impl<'a> HistoryFollower<'a> {
         Ok(())
     }
 
-    pub fn follow(&mut self) -> Result<(), AdminClientError> {
+    pub fn follow(&mut self) -> Result<(), CommandError> {
         self.skip_earlier_events()?;
         self.forwarder
             .print_ready(&format!(" at {}", self.api.endpoint))?;

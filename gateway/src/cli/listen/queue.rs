@@ -9,7 +9,8 @@ use uuid::Uuid;
 
 use super::POLL_INTERVAL;
 use super::forward::{EventForwarder, to_message};
-use crate::cli::admin_client::{AdminClient, AdminClientError};
+use crate::cli::admin_client::AdminClient;
+use crate::cli::command_error::CommandError;
 use crate::cli::cursor::QueueCursor;
 use crate::cli::events::EventFilter;
 
@@ -39,7 +40,7 @@ pub(super) struct QueueFollower<'a> {
 }
 
 impl QueueFollower<'_> {
-    pub async fn follow(&mut self) -> Result<(), AdminClientError> {
+    pub async fn follow(&mut self) -> Result<(), CommandError> {
         let command = self.forwarder.command;
         let mut cursor = self.start_cursor(command.after).await?;
         let filter =
@@ -47,7 +48,7 @@ impl QueueFollower<'_> {
         let mut is_unreachable = false;
         loop {
             let page = match self.fetch_page(cursor.after, &filter).await {
-                Err(AdminClientError::Client(_)) => {
+                Err(CommandError::Client(_)) => {
                     if !is_unreachable {
                         self.forwarder
                             .print_line("the gateway is unreachable: waiting for it")?;
@@ -76,14 +77,14 @@ impl QueueFollower<'_> {
         }
     }
 
-    async fn fetch_page(&self, after: u64, filter: &str) -> Result<ListenPage, AdminClientError> {
+    async fn fetch_page(&self, after: u64, filter: &str) -> Result<ListenPage, CommandError> {
         self.from
             .get(&format!("/events?after={after}&limit={PAGE_SIZE}{filter}"))
             .await
     }
 
     /// Prints the `ready:` line and returns a cursor at the starting position.
-    async fn start_cursor(&mut self, after: Option<u64>) -> Result<QueueCursor, AdminClientError> {
+    async fn start_cursor(&mut self, after: Option<u64>) -> Result<QueueCursor, CommandError> {
         // No event has an empty id, so this filter returns only queue positions and no events.
         let mut page = self.fetch_page(0, "&id=").await?;
         while page.more && after.is_none() {
@@ -100,7 +101,7 @@ impl QueueFollower<'_> {
         Ok(cursor)
     }
 
-    async fn forward(&mut self, event: ListedEvent) -> Result<(), AdminClientError> {
+    async fn forward(&mut self, event: ListedEvent) -> Result<(), CommandError> {
         let sequence = event.sequence;
         let mut message = to_message(event.message);
         if let Some(at) = message.object_location() {

@@ -9,16 +9,16 @@ use hookgate_history::{HistoryError, HistoryStore, Location, RejectionFilter};
 use serde_json::{Value, json};
 use uuid::Uuid;
 
-use crate::cli::admin_client::AdminClientError;
+use crate::cli::command_error::CommandError;
 
 /// Returns a page with the newest `limit` rejections of both. `recent` are all matches in the gateway's memory. If only
 /// one of the two can be read, that one is used.
 pub(super) fn with_history(
-    recent: Result<Vec<Value>, AdminClientError>,
+    recent: Result<Vec<Value>, CommandError>,
     (location, filter): (&Location, &RejectionFilter),
     limit: usize,
     err: &mut dyn Write,
-) -> Result<Value, AdminClientError> {
+) -> Result<Value, CommandError> {
     let stored = HistoryStore::open(location).and_then(|mut store| {
         Ok((
             store.rejections(filter, Uuid::max(), limit)?,
@@ -27,10 +27,10 @@ pub(super) fn with_history(
     });
     let (mut all, (stored, stored_total)) = match (recent, stored) {
         (Ok(recent), Ok(stored)) => (recent, stored),
-        (Err(error @ AdminClientError::Refused(_)), Ok((_, 0)))
+        (Err(error @ CommandError::Refused(_)), Ok((_, 0)))
         | (Err(error), Err(HistoryError::Missing(_))) => return Err(error),
         // The gateway need not know a delivery or a source that the history has.
-        (Err(AdminClientError::Refused(_)), Ok(stored))
+        (Err(CommandError::Refused(_)), Ok(stored))
             if filter.delivery.is_some() || filter.source.is_some() =>
         {
             (Vec::new(), stored)

@@ -5,8 +5,8 @@ use hookgate_history::{MAX_PAGE, RejectionFilter};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use crate::cli::admin_client::AdminClientError;
 use crate::cli::api::{ApiClient, with_query};
+use crate::cli::command_error::CommandError;
 
 #[derive(Deserialize)]
 struct RejectionPage {
@@ -35,7 +35,7 @@ pub(super) fn find(
     api: &ApiClient,
     filter: &RejectionFilter,
     limit: usize,
-) -> Result<Value, AdminClientError> {
+) -> Result<Value, CommandError> {
     let path = api.tenant_scoped_path(None, "rejections")?;
     let mut records = Vec::new();
     let mut total = None;

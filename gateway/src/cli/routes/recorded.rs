@@ -14,7 +14,8 @@ use hookgate_plugin_tools::vectors::{self, Vector};
 use hookgate_process::clock::{SharedClock, SystemClock};
 
 use super::escaped_error;
-use crate::cli::admin_client::{AdminClientError, runtime};
+use crate::cli::admin_client::runtime;
+use crate::cli::command_error::CommandError;
 use crate::cli::source::ConfiguredSources;
 use crate::cli::stored_tenants::account_holder;
 
@@ -44,7 +45,7 @@ fn only_delivery(mut all: Vec<Vector>, now: u64) -> Option<(String, Delivery)> {
 pub(super) fn message(
     path: &Path,
     loaded: &LoadedConfig,
-) -> Result<(String, Message), AdminClientError> {
+) -> Result<(String, Message), CommandError> {
     let clock: SharedClock = Arc::new(SystemClock);
     let vectors = vectors::read(path).map_err(escaped_error)?;
     let Some((name, delivery)) = only_delivery(vectors, clock.wall_ms()) else {

@@ -13,8 +13,8 @@ use http::StatusCode;
 use serde::{Deserialize, Serialize};
 
 use super::{MAX_ROWS, format_seconds, print_parked, print_table, problems, seconds_since};
-use crate::cli::admin_client::{AdminClientError, Result};
 use crate::cli::api::{ApiClient, with_query};
+use crate::cli::command_error::{CommandError, Result};
 use crate::cli::table;
 
 /// The time after which no more parked keys are counted.
@@ -172,9 +172,7 @@ impl FleetStatus {
         let mut status = Self::default();
         status.read_endpoints(api, None)?;
         match status.troubles.last() {
-            Some(problem) if status.destinations.is_empty() => {
-                Err(AdminClientError::other(problem))
-            }
+            Some(problem) if status.destinations.is_empty() => Err(CommandError::other(problem)),
             _ => Ok(status),
         }
     }
@@ -182,7 +180,7 @@ impl FleetStatus {
     /// Records the error of a store that is off or down, so that the rest of the status is still shown.
     fn ignore_unavailable<T>(&mut self, result: Result<T>) -> Result<Option<T>> {
         match result {
-            Err(AdminClientError::Api(
+            Err(CommandError::Api(
                 StatusCode::CONFLICT | StatusCode::SERVICE_UNAVAILABLE,
                 message,
             )) => {

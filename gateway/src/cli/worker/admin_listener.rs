@@ -15,7 +15,7 @@ use http_body_util::Full;
 use tokio::time::timeout;
 
 use super::runtime;
-use crate::cli::command_error::{CommandError, command_failure};
+use crate::cli::command_error::CommandError;
 
 /// The timeout for status requests. It is shorter than the default timeout of health checks (5 s).
 const STATUS_TIMEOUT: Duration = Duration::from_secs(3);
@@ -43,7 +43,7 @@ pub(super) async fn send_request(
         Ok(Err(error)) => error.to_string(),
         Err(_) => format!("timed out after {time_limit:?}"),
     };
-    Err(command_failure(format!(
+    Err(CommandError::other(format!(
         "cannot reach the admin listener at {address}: {error}\n\
          hint: check that the worker or relay is running and was started with this `admin.listen`"
     )))
@@ -58,7 +58,7 @@ fn admin_address(worker: &AdminEndpoint) -> Result<SocketAddr, CommandError> {
         .and_then(|noted| noted.parse().ok())
         .unwrap_or(worker.admin);
     if address.port() == 0 {
-        return Err(command_failure(
+        return Err(CommandError::other(
             "no worker with an admin listener is running here\n\
              hint: start a worker; a Rust `Consumer` must set `admin`, or be stopped for `parked` commands",
         ));
@@ -80,8 +80,8 @@ pub(super) fn forward(
         STATUS_TIMEOUT,
     ))?;
     if status.is_success() {
-        out.write_all(&response_body).map_err(command_failure)
+        out.write_all(&response_body).map_err(CommandError::other)
     } else {
-        Err(command_failure(String::from_utf8_lossy(&response_body)))
+        Err(CommandError::other(String::from_utf8_lossy(&response_body)))
     }
 }

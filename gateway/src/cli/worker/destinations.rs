@@ -14,7 +14,7 @@ use super::admin_listener::{forward, send_request};
 use super::parked::store::ParkingAccess;
 use super::runtime;
 use crate::cli::ConfigFile;
-use crate::cli::command_error::{CommandError, command_failure};
+use crate::cli::command_error::CommandError;
 
 /// The timeout for a request that makes the worker write to its parking store.
 const STORE_TIMEOUT: Duration = Duration::from_secs(30);
@@ -41,7 +41,9 @@ pub fn set_paused(
         let unreachable_error =
             match send_request(&endpoint, Method::POST, path, name.into(), STORE_TIMEOUT).await {
                 Ok((status, result)) if status.is_success() => return Ok(result.into()),
-                Ok((_, result)) => return Err(command_failure(String::from_utf8_lossy(&result))),
+                Ok((_, result)) => {
+                    return Err(CommandError::other(String::from_utf8_lossy(&result)));
+                }
                 Err(error) => error,
             };
         let (Some(names), Ok(ParkingAccess::Store(parking))) = (
@@ -52,7 +54,7 @@ pub fn set_paused(
         };
         if !names.iter().any(|known| known == name) {
             let hint = nearest_name_hint(name, "destinations", names.iter().map(String::as_str));
-            return Err(command_failure(format!(
+            return Err(CommandError::other(format!(
                 "there is no destination {name:?}\nhint: {hint}"
             )));
         }
@@ -60,19 +62,19 @@ pub fn set_paused(
         if is_paused {
             BacklogSettings::pause_as_operator(&*store, name, wall_ms())
                 .await
-                .map_err(command_failure)?;
+                .map_err(CommandError::other)?;
         } else {
             let mut settings = BacklogSettings::read(&*store)
                 .await
-                .map_err(command_failure)?;
+                .map_err(CommandError::other)?;
             settings
                 .set_paused(&*store, name, is_paused, wall_ms())
                 .await
-                .map_err(command_failure)?;
+                .map_err(CommandError::other)?;
         }
         Ok(format!("{name}  {state}\n").into_bytes())
     })?;
-    out.write_all(&result).map_err(command_failure)
+    out.write_all(&result).map_err(CommandError::other)
 }
 
 /// Prints the SQL statements of a destination that has `merge`.
@@ -91,9 +93,9 @@ pub fn statements(plan: &WorkerPlan, name: &str, out: &mut dyn Write) -> Result<
             "destinations with `merge`",
             merge_destinations.map(|(name, _)| name),
         );
-        return Err(command_failure(format!(
+        return Err(CommandError::other(format!(
             "there is no destination {name:?} with `merge`\nhint: {hint}"
         )));
     };
-    write!(out, "{}", merge.statements()).map_err(command_failure)
+    write!(out, "{}", merge.statements()).map_err(CommandError::other)
 }

@@ -12,7 +12,7 @@ use hookgate_api::CommandRecord;
 use hookgate_backlog::command::rerouting::TenantRules;
 use hookgate_backlog::command::{Command, CommandKind, Row};
 use hookgate_config_file::aws_environment::AwsEnvironment;
-use hookgate_config_file::{LoadedConfig, Problem, Problems};
+use hookgate_config_file::{LoadedConfig, Problem};
 use hookgate_history::HistorySettings;
 use hookgate_net::proxy::Proxy;
 use hookgate_parking::any::ParkingSettings;
@@ -23,12 +23,12 @@ use hookgate_worker::hosted::{DEFAULT_PARKING_DIRECTORY, WorkerPlan};
 
 use super::migrate::MigrateOptions;
 use super::relay_config::RelayConfig;
-use super::remote_parking::{self, ApiParking};
+use super::remote_parking::ApiParking;
 use crate::cli::admin_client::{load_history_settings, load_running_config};
 use crate::cli::api::OptionalApi;
 use crate::cli::command_error::CommandError;
 use crate::cli::stored_tenants::Previewers;
-use crate::cli::{ConfigFile, EXIT_CONFIG, EXIT_FAILED, audit, control_store, is_consumer};
+use crate::cli::{ConfigFile, EXIT_CONFIG, audit, control_store, is_consumer};
 
 /// The maximum number of parked keys that one audit record names.
 const KEYS_PER_RECORD: usize = 100;
@@ -42,14 +42,10 @@ pub struct ParkingLocation {
     api: OptionalApi,
 }
 
-fn config_error(problems: &Problems) -> CommandError {
-    (EXIT_CONFIG, problems.to_string())
-}
-
 fn config_error_with_locations(loaded: &LoadedConfig, found: Vec<Problem>) -> CommandError {
     let mut problems = loaded.problems.none();
     problems.add_all(found);
-    config_error(&loaded.with_line_numbers(problems))
+    loaded.with_line_numbers(problems).into()
 }
 
 /// Fails if the parking store is known to be lost.
@@ -59,12 +55,12 @@ fn expect_parking(
 ) -> Result<(), CommandError> {
     StorePair::from_settings(&loaded.settings, aws_environment)
         .map_or(Ok(()), |pair| pair.expect_parking())
-        .map_err(|error| (EXIT_FAILED, format!("error: {error}")))
+        .map_err(CommandError::from)
 }
 
 impl ConfigFile {
     fn load_config(&self) -> Result<(LoadedConfig, AwsEnvironment), CommandError> {
-        load_running_config(&self.config).map_err(|problems| config_error(&problems))
+        Ok(load_running_config(&self.config)?)
     }
 
     /// Returns whether the commands concern a relay or a `Consumer`, which have no management API.
@@ -91,7 +87,7 @@ impl ConfigFile {
             }
             let (loaded, mut fetched) = self.load_config()?;
             if let Some(loss) = control_store::detect_lost_store(&loaded) {
-                return Err((EXIT_FAILED, format!("error: nothing was migrated: {loss}")));
+                return Err(CommandError::other(format!("nothing was migrated: {loss}")));
             }
             let sections = &loaded.settings.worker.sections;
             fetched.fetch_secrets(&loaded.settings, &sections.database_references());
@@ -105,8 +101,7 @@ impl ConfigFile {
     /// Builds the destinations. One whose secrets are unusable reports that when it is used.
     pub(super) fn plan(&self) -> Result<WorkerPlan, CommandError> {
         let mut aws_environment = AwsEnvironment::with_config_text(&self.config);
-        let loaded = hookgate_config_file::load(&self.config, &aws_environment)
-            .map_err(|problems| config_error(&problems))?;
+        let loaded = hookgate_config_file::load(&self.config, &aws_environment)?;
         aws_environment.fetch_secrets(&loaded.settings, &loaded.settings.worker.secrets);
         let (plan, found) = loaded.settings.worker.sections.plan(&aws_environment);
         plan.ok_or_else(|| config_error_with_locations(&loaded, found))
@@ -136,7 +131,7 @@ impl ConfigFile {
         }
         if RelayConfig::find(&self.config).is_some() {
             let message = "error: a relay has no parking store\nhint: query the table `outbox` for rows whose `due_at` is null";
-            return Err((EXIT_CONFIG, message.into()));
+            return Err(CommandError::Exit(EXIT_CONFIG, message.into()));
         }
         let (loaded, mut fetched) = self.load_config()?;
         let settings = &loaded.settings;
@@ -145,9 +140,10 @@ impl ConfigFile {
         match sections.parking_directory() {
             // Before the first start, a missing store only means that nothing is parked.
             Some(directory) if !directory.exists() && (has_served || !sections.delivers()) => {
-                if let Err((_, lost)) = expect_parking(&loaded, &fetched) {
+                if let Err(lost) = expect_parking(&loaded, &fetched) {
+                    let lost = lost.report();
                     let path = directory.display();
-                    return Err((
+                    return Err(CommandError::Exit(
                         EXIT_CONFIG,
                         format!("error: there is no parking store in {path}\n{lost}"),
                     ));
@@ -158,7 +154,7 @@ impl ConfigFile {
                      output `operator_configuration`; for a Rust `Consumer`, set `parking.path` to its directory",
                     directory.display()
                 );
-                return Err((EXIT_CONFIG, message));
+                return Err(CommandError::Exit(EXIT_CONFIG, message));
             }
             Some(_) => {}
             None => fetched.fetch_secrets(settings, &sections.parking_references()),
@@ -175,7 +171,7 @@ impl ConfigFile {
         if is_consumer(&self.config) {
             return Ok(None);
         }
-        load_history_settings(&self.config).map_err(|problems| config_error(&problems))
+        Ok(load_history_settings(&self.config)?)
     }
 
     /// Returns the names of the configured destinations, or `None` if they cannot be read.
@@ -208,7 +204,7 @@ impl ConfigFile {
         fetched.fetch_secrets(settings, &settings.admin_token);
         let (token, problems) = loaded.admin_token(&fetched);
         if problems.has_errors() {
-            return Err(config_error(&problems));
+            return Err(problems.into());
         }
         Ok(AdminEndpoint {
             admin: settings
@@ -224,10 +220,7 @@ impl ConfigFile {
 impl ParkingLocation {
     /// Returns the parking store of a remote fleet, if the arguments ask for one.
     pub(super) fn remote_parking(&self) -> Result<Option<ApiParking>, CommandError> {
-        let client = self
-            .api
-            .connect_for_worker(&self.file.config)
-            .map_err(remote_parking::command_error)?;
+        let client = self.api.connect_for_worker(&self.file.config)?;
         Ok(client.map(ApiParking))
     }
 

@@ -9,7 +9,7 @@ use hookgate_migrate::{CONTROL, HISTORY, parking};
 use hookgate_parking::any::{AnyParking, ParkingSettings};
 
 use super::runtime;
-use crate::cli::command_error::{CommandError, command_failure};
+use crate::cli::command_error::CommandError;
 use crate::cli::{EXIT_CONFIG, EXIT_TRY_AGAIN};
 
 /// The arguments of `migrate`, except for the configuration.
@@ -29,8 +29,9 @@ impl MigrateOptions {
     ) -> Result<(), CommandError> {
         let targets = match &self.to {
             Some(url) => {
-                let database = parse_url_flag(url)
-                    .map_err(|error| (EXIT_CONFIG, format!("error: --to: {error}")))?;
+                let database = parse_url_flag(url).map_err(|error| {
+                    CommandError::Exit(EXIT_CONFIG, format!("error: --to: {error}"))
+                })?;
                 MigrationTargets {
                     parking: Some(ParkingSettings::Database(database.clone())),
                     databases: vec![("--to".to_owned(), database)],
@@ -45,9 +46,9 @@ impl MigrateOptions {
             let name = store.name;
             let versions = store
                 .migrate(&location)
-                .map_err(|error| command_failure(format!("{name}: {error}")))?;
+                .map_err(|error| CommandError::other(format!("{name}: {error}")))?;
             if let Some(versions) = versions {
-                writeln!(out, "{name}: {location} {versions}").map_err(command_failure)?;
+                writeln!(out, "{name}: {location} {versions}").map_err(CommandError::other)?;
             }
         }
         Ok(())
@@ -68,14 +69,14 @@ async fn migrate_worker_stores(
     {
         let store = AnyParking::open(settings, targets.proxy.clone())
             .await
-            .map_err(command_failure)?;
+            .map_err(CommandError::other)?;
         if parking::has_old_worker(&store)
             .await
-            .map_err(command_failure)?
+            .map_err(CommandError::other)?
         {
             let message = "error: a worker of an earlier release is using the parking store, so nothing was migrated\n\
                 hint: restart its process with `--role gateway`, or stop it, and run this command again";
-            return Err((EXIT_TRY_AGAIN, message.to_owned()));
+            return Err(CommandError::Exit(EXIT_TRY_AGAIN, message.to_owned()));
         }
         shared = Some(store);
     }
@@ -83,9 +84,9 @@ async fn migrate_worker_stores(
         let versions = database
             .migrate()
             .await
-            .map_err(|error| command_failure(format!("{name}: {error}")))?;
+            .map_err(|error| CommandError::other(format!("{name}: {error}")))?;
         writeln!(out, "{name}: the schema `{}` {versions}", database.schema)
-            .map_err(command_failure)?;
+            .map_err(CommandError::other)?;
     }
     let Some(store) = shared else {
         return Ok(());
@@ -93,9 +94,9 @@ async fn migrate_worker_stores(
     let progress = |keys| drop(writeln!(out, "parking: {keys} keys read so far"));
     let versions = parking::migrate(&store, progress)
         .await
-        .map_err(command_failure)?;
+        .map_err(CommandError::other)?;
     if versions.from != versions.to || matches!(store, AnyParking::Table(_)) {
-        writeln!(out, "parking: the store {versions}").map_err(command_failure)?;
+        writeln!(out, "parking: the store {versions}").map_err(CommandError::other)?;
     }
     Ok(())
 }

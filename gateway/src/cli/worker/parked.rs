@@ -23,7 +23,7 @@ use store::ParkingAccess;
 
 use super::locator::ParkingLocation;
 use super::runtime;
-use crate::cli::command_error::{CommandError, command_failure};
+use crate::cli::command_error::CommandError;
 use crate::cli::operator::{operator, parse_note};
 use crate::cli::plan::PlanArgs;
 
@@ -173,7 +173,7 @@ impl ChangeArgs {
         id: Option<String>,
     ) -> Result<Command, CommandError> {
         if self.which.is_all() && id.is_none() && !self.all {
-            return Err(command_failure(
+            return Err(CommandError::other(
                 "no key is selected\nhint: select a key with `--key`, or all keys with `--all`",
             ));
         }
@@ -269,11 +269,10 @@ impl ParkedCommand {
                 match store::outside_runtime(|| common.config.file.history()) {
                     Ok(Some(settings)) => history.attach(settings.location),
                     Ok(None) => {}
-                    Err((_, error)) => drop(writeln!(
+                    Err(error) => drop(writeln!(
                         err,
-                        "warning: the history will not show this change
-{}",
-                        error.trim_end()
+                        "warning: the history will not show this change\n{}",
+                        error.report()
                     )),
                 }
             }
@@ -309,12 +308,12 @@ fn check_unchanged_keys(command: &Command, spared: &[Row]) -> Result<(), Command
     let keys = print::count(spared.len() as u64, "key");
     match spared.first() {
         None => Ok(()),
-        Some(row) if !command.spares(row) => Err(command_failure(format!(
+        Some(row) if !command.spares(row) => Err(CommandError::other(format!(
             "nothing was skipped in {keys}: the failed item has already been skipped, or belongs to another destination\n\
              hint: a worker delivers the remaining items when it retries {}",
             escape::line(&row.key),
         ))),
-        Some(row) => Err(command_failure(format!(
+        Some(row) => Err(CommandError::other(format!(
             "nothing was skipped in {keys}: the first event has not failed, or does not match `--id`\n\
              hint: the first event of {} is {}; to remove that event anyway, pass its id with `--id`",
             escape::line(&row.key),

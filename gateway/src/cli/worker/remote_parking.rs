@@ -9,13 +9,11 @@ use hookgate_policy::item::ItemPosition;
 use http::Method;
 use serde_json::{Value, json};
 
-use crate::cli::admin_client::{AdminClientError, Result};
 use crate::cli::api::{ApiClient, WHO_NOT_SUPPORTED, parse, with_plan, with_query};
-use crate::cli::command_error::CommandError;
+use crate::cli::command_error::{CommandError, Result};
 use crate::cli::operator::operator;
 use crate::cli::plan::PlanArgs;
 use crate::cli::times::format_time;
-use crate::cli::{EXIT_CONFIG, EXIT_FAILED};
 
 /// The maximum number of keys in a page, and of events that are shown of one key.
 const MAX_ITEMS: usize = 100;
@@ -23,13 +21,6 @@ const MAX_ITEMS: usize = 100;
 type Parameters = Vec<(&'static str, Option<String>)>;
 
 pub(super) struct ApiParking(pub ApiClient);
-
-pub(super) fn command_error(error: AdminClientError) -> CommandError {
-    match error {
-        AdminClientError::Config(problems) => (EXIT_CONFIG, problems.to_string()),
-        error => (EXIT_FAILED, format!("error: {error}")),
-    }
-}
 
 fn to_row(key: ParkedKey) -> Row {
     let first_event = key.events.into_iter().next().unwrap_or_default();
@@ -159,7 +150,7 @@ impl ApiParking {
         plan: Option<&str>,
     ) -> Result<(ParkedPage, Option<String>)> {
         if command.who != operator(None) {
-            return Err(AdminClientError::other(WHO_NOT_SUPPORTED));
+            return Err(CommandError::other(WHO_NOT_SUPPORTED));
         }
         let (path, filter) = self.selection(command, destination)?;
         let filter: Value = filter
@@ -230,13 +221,11 @@ impl ApiParking {
         plan: Option<&str>,
     ) -> Result<DetailedReport, CommandError> {
         self.report(command, destination, unit, plan)
-            .map_err(command_error)
     }
 
     /// Returns the newest audit records, and blocks.
     pub(super) fn audit(&self, limit: usize) -> Result<Vec<Audit>, CommandError> {
         let list = self.0.get(&format!("parked/audit?limit={limit}"));
         list.and_then(|mut list| parse(list["items"].take()))
-            .map_err(command_error)
     }
 }

@@ -13,7 +13,7 @@ use hookgate_worker::sample::SampleFailure;
 
 use super::runtime;
 use crate::cli::EXIT_CONFIG;
-use crate::cli::command_error::{CommandError, command_failure};
+use crate::cli::command_error::CommandError;
 
 /// Sends a sample event to one of a worker's destinations.
 pub fn test_destination(
@@ -39,16 +39,17 @@ pub(super) fn find<'a>(
 ) -> Result<&'a Http, CommandError> {
     match all.clone().find(|(other, _)| *other == name) {
         Some((_, ConfiguredDestination::Http(http))) => Ok(http),
-        Some((_, ConfiguredDestination::Unavailable(unavailable))) => {
-            Err((EXIT_CONFIG, format!("error: {}", unavailable.reason)))
-        }
-        Some(_) => Err(command_failure(format!(
+        Some((_, ConfiguredDestination::Unavailable(unavailable))) => Err(CommandError::Exit(
+            EXIT_CONFIG,
+            format!("error: {}", unavailable.reason),
+        )),
+        Some(_) => Err(CommandError::other(format!(
             "{name:?} is not an HTTP destination
 hint: `hookgate check` tests the other kinds without writing to them"
         ))),
         None => {
             let hint = nearest_name_hint(name, "destinations", all.map(|(name, _)| name));
-            Err(command_failure(format!(
+            Err(CommandError::other(format!(
                 "there is no destination {name:?}
 hint: {hint}"
             )))
@@ -68,7 +69,7 @@ pub(super) fn send_sample(
         "unsigned"
     };
     writeln!(out, "sending the {signed} event {id} to {}", http.origin())
-        .map_err(command_failure)?;
+        .map_err(CommandError::other)?;
     let runtime = runtime()?;
     let result = runtime.block_on(sample::send(http, reshaper, &id));
     // A pending DNS lookup must not delay the exit.
@@ -81,9 +82,9 @@ pub(super) fn send_sample(
     else {
         let status = result.status.unwrap_or_default();
         let elapsed = result.elapsed.as_millis();
-        return writeln!(out, "ok: {status} in {elapsed} ms").map_err(command_failure);
+        return writeln!(out, "ok: {status} in {elapsed} ms").map_err(CommandError::other);
     };
-    Err(command_failure(format!(
+    Err(CommandError::other(format!(
         "{}\nhint: {hint}\nnote: after this result, the worker would {consequence}",
         escape::line(&message)
     )))

@@ -16,9 +16,9 @@ use serde_json::{Value, json};
 use super::export::read_tenant;
 use super::file::{self, entries};
 use super::plan::{PlannedChange, Stage, TenantPlan};
-use crate::cli::admin_client::AdminClientError;
 use crate::cli::api::client::describe_problem;
 use crate::cli::api::{ApiArgs, ApiClient, ApiCommand, print};
+use crate::cli::command_error::CommandError;
 use crate::cli::plan::{PlanArgs, plan_id};
 use crate::cli::progress::StepCounter;
 
@@ -39,9 +39,9 @@ pub struct ApplyArgs {
 }
 
 impl ApplyArgs {
-    fn invalid_file_error(&self, message: &str) -> AdminClientError {
+    fn invalid_file_error(&self, message: &str) -> CommandError {
         let text = format!("{}: {message}", self.file.display());
-        AdminClientError::Absent(escape::lines(&text))
+        CommandError::Absent(escape::lines(&text))
     }
 
     fn read(&self) -> Result<Value, String> {
@@ -63,7 +63,7 @@ impl ApplyArgs {
         client: &ApiClient,
         tenants: &Value,
         err: &mut dyn Write,
-    ) -> Result<(Vec<PlannedChange>, Vec<String>), AdminClientError> {
+    ) -> Result<(Vec<PlannedChange>, Vec<String>), CommandError> {
         let directory = self.file.parent().unwrap_or(Path::new(""));
         let mut progress = StepCounter::new("reading tenants", entries(tenants).count());
         let (mut changes, mut unlisted) = (Vec::new(), Vec::new());
@@ -89,7 +89,7 @@ impl ApplyArgs {
 }
 
 impl ApiCommand for ApplyArgs {
-    fn call(&self, out: &mut dyn Write, err: &mut dyn Write) -> Result<(), AdminClientError> {
+    fn call(&self, out: &mut dyn Write, err: &mut dyn Write) -> Result<(), CommandError> {
         let tenants = self
             .read()
             .map_err(|message| self.invalid_file_error(&message))?;
@@ -116,7 +116,7 @@ impl ApiCommand for ApplyArgs {
         };
         let mut result = rollout.validate(self.plan.dry_run, err);
         let plan = plan_id(&rollout.effects.values().cloned().collect::<Vec<_>>());
-        result = result.and_then(|()| self.plan.check(&plan).map_err(AdminClientError::other));
+        result = result.and_then(|()| self.plan.check(&plan).map_err(CommandError::other));
         if result.is_ok() && !self.plan.dry_run {
             result = rollout.apply(text, err);
         }
@@ -139,7 +139,7 @@ impl ApiCommand for ApplyArgs {
 }
 
 /// Lets the API compare the values of a source or destination that it does not show, and describes the differences.
-fn is_unchanged(client: &ApiClient, change: &mut PlannedChange) -> Result<bool, AdminClientError> {
+fn is_unchanged(client: &ApiClient, change: &mut PlannedChange) -> Result<bool, CommandError> {
     if !matches!(change.stage, Stage::Source | Stage::Destination) || change.before.is_null() {
         return Ok(false);
     }
@@ -147,7 +147,7 @@ fn is_unchanged(client: &ApiClient, change: &mut PlannedChange) -> Result<bool, 
     let validated = match client.send(Method::PUT, &target, None, &change.after) {
         Ok(validated) => validated,
         // The validation reports this after the differences have been printed.
-        Err(AdminClientError::Api(status, _)) if status.is_client_error() => return Ok(false),
+        Err(CommandError::Api(status, _)) if status.is_client_error() => return Ok(false),
         Err(error) => return Err(error),
     };
     change.describe_by(&validated.body["settings"]);
@@ -230,7 +230,7 @@ struct Rollout<'a> {
 
 impl Rollout<'_> {
     /// Lets the API validate the changes.
-    fn validate(&mut self, is_dry_run: bool, err: &mut dyn Write) -> Result<(), AdminClientError> {
+    fn validate(&mut self, is_dry_run: bool, err: &mut dyn Write) -> Result<(), CommandError> {
         let changes = self.changes;
         let mut unchecked = dependent_bindings(changes);
         let mut by_tenant = BTreeMap::<&str, Vec<usize>>::new();
@@ -280,7 +280,7 @@ impl Rollout<'_> {
         Ok(())
     }
 
-    fn validate_alone(&self, change: &PlannedChange) -> Result<Value, AdminClientError> {
+    fn validate_alone(&self, change: &PlannedChange) -> Result<Value, CommandError> {
         let target = format!("{}?dry_run=true", change.path);
         let response = (self.client).send(http_method(change), &target, None, &change.after)?;
         Ok(json!({ "warnings": response.body["warnings"], "plan": response.plan }))
@@ -292,7 +292,7 @@ impl Rollout<'_> {
         &self,
         tenant: &str,
         indexes: &[usize],
-    ) -> Result<Vec<Result<Value, AdminClientError>>, AdminClientError> {
+    ) -> Result<Vec<Result<Value, CommandError>>, CommandError> {
         let changes = indexes.iter().take(MAX_VALIDATED_CHANGES).map(|index| {
             let change = &self.changes[*index];
             let path = percent_decode_str(change.relative_path()).decode_utf8_lossy();
@@ -304,25 +304,24 @@ impl Rollout<'_> {
             &format!("tenants/{tenant}/validate"),
             &request,
         ) {
-            Err(AdminClientError::Api(
-                StatusCode::FORBIDDEN | StatusCode::PAYLOAD_TOO_LARGE,
-                _,
-            )) => return Ok(Vec::new()),
+            Err(CommandError::Api(StatusCode::FORBIDDEN | StatusCode::PAYLOAD_TOO_LARGE, _)) => {
+                return Ok(Vec::new());
+            }
             other => other?,
         };
         let valid_changes = body["items"].as_array().into_iter().flatten().cloned();
-        let error = describe_problem(&body["error"])
-            .map(|text| AdminClientError::Absent(escape::lines(&text)));
+        let error =
+            describe_problem(&body["error"]).map(|text| CommandError::Absent(escape::lines(&text)));
         Ok(valid_changes.map(Ok).chain(error.map(Err)).collect())
     }
 
     fn record_validation(
         &mut self,
         index: usize,
-        result: Result<Value, AdminClientError>,
+        result: Result<Value, CommandError>,
         is_dry_run: bool,
         err: &mut dyn Write,
-    ) -> Result<(), AdminClientError> {
+    ) -> Result<(), CommandError> {
         let report = &mut self.reports[index];
         let plan = result.as_ref().ok().and_then(|body| body["plan"].as_str());
         if let Some(id) = plan.filter(|id| *id != EMPTY_PLAN) {
@@ -344,7 +343,7 @@ impl Rollout<'_> {
     }
 
     /// Applies the changes, and stops at the first failure.
-    fn apply(&mut self, out: &mut dyn Write, err: &mut dyn Write) -> Result<(), AdminClientError> {
+    fn apply(&mut self, out: &mut dyn Write, err: &mut dyn Write) -> Result<(), CommandError> {
         let total = self.changes.len();
         let mut progress = StepCounter::new("applying changes", total);
         let mut is_held = false;
@@ -354,7 +353,7 @@ impl Rollout<'_> {
                 Err(error) => {
                     // Without a response of the API itself, the change may have been stored.
                     let is_rejected = match &error {
-                        AdminClientError::Api(status, _) => status.is_client_error(),
+                        CommandError::Api(status, _) => status.is_client_error(),
                         _ => false,
                     };
                     report["status"] = json!(if is_rejected { "failed" } else { "unknown" });
@@ -382,13 +381,9 @@ impl Rollout<'_> {
     }
 }
 
-fn change_failed_error(
-    change: &PlannedChange,
-    error: &AdminClientError,
-    state: &str,
-) -> AdminClientError {
+fn change_failed_error(change: &PlannedChange, error: &CommandError, state: &str) -> CommandError {
     let path = escape::line(&change.path);
-    AdminClientError::Absent(format!(
+    CommandError::Absent(format!(
         "cannot {} {path}: {error}\n{state}",
         change.action()
     ))
@@ -411,15 +406,15 @@ fn http_method(change: &PlannedChange) -> Method {
     }
 }
 
-fn conflict_error(message: &str) -> AdminClientError {
-    AdminClientError::Api(StatusCode::CONFLICT, message.to_owned())
+fn conflict_error(message: &str) -> CommandError {
+    CommandError::Api(StatusCode::CONFLICT, message.to_owned())
 }
 
 /// Returns whether the destination of a change has a backlog or parked events.
 fn has_events(
     client: &ApiClient,
     PlannedChange { path, tenant, .. }: &PlannedChange,
-) -> Result<bool, AdminClientError> {
+) -> Result<bool, CommandError> {
     if client.get(&format!("{path}/status"))?["backlog_events"] != 0 {
         return Ok(true);
     }
@@ -432,7 +427,7 @@ fn has_events(
 }
 
 /// Makes one change, unless its object differs from that in the plan.
-fn send(client: &ApiClient, change: &PlannedChange) -> Result<Value, AdminClientError> {
+fn send(client: &ApiClient, change: &PlannedChange) -> Result<Value, CommandError> {
     let path = &change.path;
     let precondition = if change.before.is_null() {
         (header::IF_NONE_MATCH, HeaderValue::from_static("*"))

@@ -7,8 +7,8 @@ use serde_json::{Value, json};
 
 use super::file::{self, ACCOUNTS_TABLE, COLLECTIONS, SETTINGS_TABLES, TENANT_FIELDS};
 use super::secrets;
-use crate::cli::admin_client::AdminClientError;
 use crate::cli::api::{ApiArgs, ApiClient, ApiCommand, parse_name};
+use crate::cli::command_error::CommandError;
 use crate::cli::progress::StepCounter;
 
 /// The arguments of `tenants export`.
@@ -26,22 +26,22 @@ fn is_deleted(tenant: &Value) -> bool {
 }
 
 /// Returns `null` if there is nothing at `path`.
-fn find(client: &ApiClient, path: &str) -> Result<Value, AdminClientError> {
+fn find(client: &ApiClient, path: &str) -> Result<Value, CommandError> {
     match client.get(path) {
-        Err(AdminClientError::Api(status, _)) if status == StatusCode::NOT_FOUND => Ok(Value::Null),
+        Err(CommandError::Api(status, _)) if status == StatusCode::NOT_FOUND => Ok(Value::Null),
         other => other,
     }
 }
 
 /// Returns all settings of a tenant, or `null` if it does not exist. Empty tables and collections are omitted.
-pub(super) fn read_tenant(client: &ApiClient, name: &str) -> Result<Value, AdminClientError> {
+pub(super) fn read_tenant(client: &ApiClient, name: &str) -> Result<Value, CommandError> {
     let path = format!("tenants/{name}");
     let current_tenant = find(client, &path)?;
     if current_tenant.is_null() || is_deleted(&current_tenant) {
         return Ok(Value::Null);
     }
     if current_tenant["managed_by"] != "api" {
-        return Err(AdminClientError::Absent(format!(
+        return Err(CommandError::Absent(format!(
             "the configuration file defines the tenant `{name}`\nhint: `export` and `apply` are for the tenants of the management API"
         )));
     }
@@ -73,7 +73,7 @@ pub(super) fn read_tenant(client: &ApiClient, name: &str) -> Result<Value, Admin
 }
 
 impl ApiCommand for ExportArgs {
-    fn call(&self, out: &mut dyn Write, err: &mut dyn Write) -> Result<(), AdminClientError> {
+    fn call(&self, out: &mut dyn Write, err: &mut dyn Write) -> Result<(), CommandError> {
         let client = self.api.connect()?;
         if client.get("whoami")?["role"] != "admin" {
             writeln!(
@@ -101,7 +101,7 @@ impl ApiCommand for ExportArgs {
                 if self.tenants.is_empty() {
                     continue;
                 }
-                return Err(AdminClientError::Absent(format!(
+                return Err(CommandError::Absent(format!(
                     "there is no tenant `{name}`\nhint: `hookgate tenants list` shows the tenants"
                 )));
             }

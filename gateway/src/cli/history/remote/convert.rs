@@ -10,8 +10,8 @@ use hookgate_history::{
 use hookgate_process::clock::{Clock as _, SystemClock};
 use serde_json::json;
 
-use crate::cli::admin_client::{AdminClientError, Result};
 use crate::cli::api::parse;
+use crate::cli::command_error::{CommandError, Result};
 
 /// Returns `TENANT/SOURCE`, or nothing for an unknown source.
 fn source(tenant: &str, source: &str) -> String {
@@ -51,7 +51,7 @@ pub(super) fn payload(request: api::StoredRequest) -> Result<Payload> {
     let body = match request.body_base64 {
         Some(text) => BASE64
             .decode(text.as_bytes())
-            .map_err(AdminClientError::other)?,
+            .map_err(CommandError::other)?,
         None => request.body.unwrap_or_default().into_bytes(),
     };
     Ok(Payload {

@@ -8,7 +8,8 @@ use hookgate_api::ControlStore;
 use hookgate_history::{Filter, Order, Page, Scan, SearchTerm};
 use uuid::Uuid;
 
-use crate::cli::admin_client::{AdminClientError, Result, load_running_config};
+use crate::cli::admin_client::load_running_config;
+use crate::cli::command_error::{CommandError, Result};
 use crate::cli::history::access::History;
 use crate::cli::history::parse_non_empty;
 
@@ -31,7 +32,7 @@ fn display_names(config: &Path) -> Result<BTreeMap<String, String>> {
     };
     fetched.fetch_secrets(&loaded.settings, api.secrets());
     let (control, problems) = loaded.control(&fetched);
-    let control = control.ok_or(AdminClientError::Config(problems))?;
+    let control = control.ok_or(CommandError::Config(problems))?;
     let store = ControlStore::open_existing(&control.location)?;
     Ok(control.display_names(store.as_ref())?)
 }

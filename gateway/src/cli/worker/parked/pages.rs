@@ -13,7 +13,7 @@ use tokio::time::{Instant, Interval, MissedTickBehavior, interval_at};
 use super::ChangeArgs;
 use super::print::{count, print_rerouted_totals};
 use super::store::{ParkingAccess, outside_runtime};
-use crate::cli::command_error::{CommandError, command_failure};
+use crate::cli::command_error::CommandError;
 use crate::cli::plan::{PLAN_CHANGED, plan_id};
 
 /// The interval between progress lines.
@@ -82,7 +82,7 @@ impl<'a> Pages<'a> {
         let found = self.page(&as_dry_run(command), None).await?;
         let effects = self.effects(command.what, &found);
         if !effects.iter().all(|effect| confirmed.contains(effect)) {
-            return Err(command_failure(PLAN_CHANGED));
+            return Err(CommandError::other(PLAN_CHANGED));
         }
         let rows = found.report.keys.iter().chain(&found.report.spared);
         let command = Command {
@@ -113,7 +113,7 @@ impl<'a> Pages<'a> {
         let mut found = self.run(&dry_run, None, err).await?;
         let effects = self.effects(command.what, &found);
         let id = plan_id(&effects);
-        options.check(&id).map_err(command_failure)?;
+        options.check(&id).map_err(CommandError::other)?;
         if options.dry_run {
             found.plan = Some(id);
             return Ok(found);
@@ -156,14 +156,9 @@ impl<'a> Pages<'a> {
             let page = self.confirmed_page(&rest, confirmed);
             match with_progress(page, &mut ticks, report_progress).await {
                 Ok(page) => full_report.extend(page),
-                Err((code, message)) if full_report.report.changed => {
-                    return Err((
-                        code,
-                        format!(
-                            "{}\n{progress} changed before this error: see `parked audit`",
-                            message.trim_end()
-                        ),
-                    ));
+                Err(error) if full_report.report.changed => {
+                    let note = format!("{progress} changed before this error: see `parked audit`");
+                    return Err(error.followed_by(&note));
                 }
                 Err(error) => return Err(error),
             }

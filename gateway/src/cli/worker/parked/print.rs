@@ -13,7 +13,7 @@ use hookgate_message::escape::{line, lines};
 use hookgate_payloads::{KEPT_ATTRIBUTE, KEPT_PREFIX};
 use serde::Serialize;
 
-use crate::cli::command_error::{CommandError, command_failure};
+use crate::cli::command_error::CommandError;
 use crate::cli::payload::format_payload;
 
 const COLUMN_TITLES: [&str; 8] = [
@@ -43,7 +43,7 @@ pub(super) fn print_buffered(
 ) -> Result<(), CommandError> {
     let mut out = BufWriter::new(out);
     match print(&mut out).and_then(|()| out.flush()) {
-        Err(error) if error.kind() != io::ErrorKind::BrokenPipe => Err(command_failure(error)),
+        Err(error) if error.kind() != io::ErrorKind::BrokenPipe => Err(CommandError::other(error)),
         _ => Ok(()),
     }
 }

@@ -11,7 +11,7 @@ use hookgate_policy::clock::wall_ms;
 
 use super::pages::Pages;
 use super::store::ParkingAccess;
-use crate::cli::command_error::{CommandError, command_failure};
+use crate::cli::command_error::CommandError;
 
 /// The maximum number of keys that an error lists.
 const MAX_LISTED_KEYS: usize = 10;
@@ -139,7 +139,7 @@ impl Selection {
             (None, Some(name)) if Name::of_source(&name).is_some() => {
                 // A script's `$TENANT/orders` must not select all tenants if the variable is empty.
                 if removes_events(kind) {
-                    return Err(command_failure(format!(
+                    return Err(CommandError::other(format!(
                         "`--source` names no tenant\nhint: write it as TENANT/{name}, or as '*/{name}' for all tenants"
                     )));
                 }
@@ -264,7 +264,7 @@ async fn resolve_key(
     let mut keys = keys_with_ordering_key(store, wanted, filter.source.clone(), err).await?;
     if keys.len() > 1 {
         keys.truncate(MAX_LISTED_KEYS);
-        return Err(command_failure(format!(
+        return Err(CommandError::other(format!(
             "several sources have parked this ordering key\nhint: add `--tenant` or `--source`, or use one of these keys: {}",
             escape::line(&keys.join(", "))
         )));

@@ -17,7 +17,7 @@ use serde::de::DeserializeOwned;
 use tokio::task::spawn_blocking;
 
 use crate::cli::ConfigFile;
-use crate::cli::command_error::{CommandError, command_failure};
+use crate::cli::command_error::CommandError;
 use crate::cli::worker::admin_listener::{COMMAND_TIMEOUT, send_request};
 use crate::cli::worker::locator::ParkingLocation;
 use crate::cli::worker::remote_parking::ApiParking;
@@ -52,7 +52,7 @@ impl ParkingAccess {
             Err(ParkingError::InUse(_)) => {
                 Ok(Self::Worker(outside_runtime(|| config.endpoint())?.into()))
             }
-            opened => opened.map(Self::Store).map_err(command_failure),
+            opened => opened.map(Self::Store).map_err(CommandError::other),
         }
     }
 
@@ -71,11 +71,11 @@ impl ParkingAccess {
     ) -> Result<DetailedReport, CommandError> {
         match self {
             Self::Store(parking) => {
-                (old_keys::expect_no_old_keys(parking).await).map_err(command_failure)?;
+                (old_keys::expect_no_old_keys(parking).await).map_err(CommandError::other)?;
                 let scope = scope_of(destination);
                 let store = parking.backlog_store();
                 let page = Box::pin(command.page_in(&store, scope, unit, related, wall_ms()));
-                page.await.map_err(command_failure)
+                page.await.map_err(CommandError::other)
             }
             Self::Remote(remote) => {
                 let remote = Arc::clone(remote);
@@ -83,7 +83,7 @@ impl ParkingAccess {
                 let destination = destination.map(str::to_owned);
                 let page =
                     move || remote.page(&command, destination.as_deref(), unit, plan.as_deref());
-                spawn_blocking(page).await.map_err(command_failure)?
+                spawn_blocking(page).await.map_err(CommandError::other)?
             }
             Self::Worker(worker) => {
                 post(worker, "/parked/command", &(destination, unit, command)).await
@@ -97,7 +97,7 @@ impl ParkingAccess {
                 .backlog_store()
                 .audit_records(limit)
                 .await
-                .map_err(command_failure),
+                .map_err(CommandError::other),
             Self::Worker(worker) => post(worker, "/parked/audit", &limit).await,
             Self::Remote(remote) => outside_runtime(|| remote.audit(limit)),
         }
@@ -129,14 +129,14 @@ async fn post<T: DeserializeOwned>(
     path: &str,
     request: &impl Serialize,
 ) -> Result<T, CommandError> {
-    let body = serde_json::to_vec(request).map_err(command_failure)?;
+    let body = serde_json::to_vec(request).map_err(CommandError::other)?;
     match send_request(worker, Method::POST, path, body, COMMAND_TIMEOUT).await? {
-        (StatusCode::OK, body) => serde_json::from_slice(&body).map_err(command_failure),
-        (StatusCode::NOT_FOUND, _) => Err(command_failure(
+        (StatusCode::OK, body) => serde_json::from_slice(&body).map_err(CommandError::other),
+        (StatusCode::NOT_FOUND, _) => Err(CommandError::other(
             "the running worker is older than this command\n\
              hint: restart the worker with this release, or run the command from the worker's release",
         )),
-        (_, body) => Err(command_failure(format!(
+        (_, body) => Err(CommandError::other(format!(
             "the worker returned an error: {}",
             String::from_utf8_lossy(&body)
         ))),

@@ -14,7 +14,7 @@ use super::ChangeArgs;
 use super::pages::{PROGRESS_INTERVAL, Pages};
 use super::print::{self, count};
 use super::store::{ParkingAccess, outside_runtime};
-use crate::cli::command_error::{CommandError, command_failure};
+use crate::cli::command_error::CommandError;
 use crate::cli::worker::runtime;
 
 /// The interval for polling the keys that are being retried.
@@ -50,7 +50,7 @@ pub(super) fn retry_and_wait(
     let retry_report = runtime()?.block_on(async {
         let store = ParkingAccess::open(&common.config, command.changes()).await?;
         if command.changes() && store.is_stopped_worker() {
-            return Err(command_failure(NO_WORKER_MESSAGE));
+            return Err(CommandError::other(NO_WORKER_MESSAGE));
         }
         let destination = selection.resolve(&mut command, &store, err).await?;
         let mut pages = Pages::new(&store, destination.as_deref());
@@ -58,7 +58,7 @@ pub(super) fn retry_and_wait(
         let failed_keys = if report.changed {
             let mut warnings = Vec::new();
             outside_runtime(|| common.config.record(&command, &report.keys, &mut warnings));
-            err.write_all(&warnings).map_err(command_failure)?;
+            err.write_all(&warnings).map_err(CommandError::other)?;
             watch(&pages, &command, &report, err).await?
         } else {
             Vec::new()
@@ -89,7 +89,7 @@ pub(super) fn retry_and_wait(
     plan.print_hint(retry_report.plan.as_deref().filter(|_| !common.json), err);
     match failed_count {
         0 => Ok(()),
-        _ => Err(command_failure(format!(
+        _ => Err(CommandError::other(format!(
             "{} parked again\nhint: `hookgate parked show` prints the errors",
             count(failed_count, "key")
         ))),
@@ -123,18 +123,9 @@ async fn watch(
     let mut failed = Vec::new();
     list_command.which.key.clone_from(&command.which.key);
     while !remaining_by_key.is_empty() {
-        let page = pages
-            .page(&list_command, None)
-            .await
-            .map_err(|(code, message)| {
-                (
-                    code,
-                    format!(
-                        "{}\nthe retry continues without this command: see `parked list`",
-                        message.trim_end()
-                    ),
-                )
-            })?;
+        let page = pages.page(&list_command, None).await.map_err(|error| {
+            error.followed_by("the retry continues without this command: see `parked list`")
+        })?;
         // Workers retry keys in name order, so progress happens on the first page that has an unfinished key.
         let next = page.report.next.clone();
         if remove_finished_keys(&mut remaining_by_key, page.report, &mut failed) {
