@@ -22,7 +22,8 @@ RELEASED_SOURCE := $(TARGET)/released/$(RELEASED_COMMIT)
 RELEASED_HOOKGATE ?= $(RELEASED_SOURCE)/target/debug/hookgate
 
 .PHONY: help setup backends build plugins bindings languages demo demo-fleet console story shop docs test-programs test test-backends \
-	test-console test-freshness test-scripts test-warehouses install-check upgrade-check chaos model fuzz bench bench-compare \
+	test-console test-freshness test-scripts test-warehouses install-check upgrade-check chaos chaos-long chaos-gateway \
+	chaos-worker chaos-simulation model fuzz bench bench-compare \
 	bench-stages bench-logs lint lint-docs lint-bindings lint-workflows lint-logs deny \
 	infra-check infra-plans infra-docs infra-image infra-helm infra-e2e package package-check package-machine clean clean-cache
 
@@ -48,16 +49,8 @@ bindings: setup ## Regenerate the Rust bindings of the plugin SDKs from wit/
 languages: plugins ## Build, test and measure the plugins in JavaScript and Python
 	@plugins/languages/build.sh
 
-# Updating a development build is quicker than a new build. Without one, a reduced program is built into its own directory.
-demo: setup ## Send real webhooks through Hookgate to an application, with two crashes and a poison event
-ifneq ($(wildcard $(HOOKGATE)),)
-	@$(MAKE) --no-print-directory build --assume-old=setup
+demo: build ## Send real webhooks through Hookgate to an application, with two crashes and a poison event
 	$(TARGET)/debug/demo $(DEMO)
-else
-	@HOOKGATE_DEMO_PLUGINS="$(DEMO)" CARGO_BUILD_BUILD_DIR="$(TARGET)" $(CACHED) scripts/timed.sh "the demo" "5 to 11 minutes" \
-		cargo build $(CARGO_FLAGS) $(PROGRAMS) --config scripts/demo.toml --target-dir $(TARGET)/demo
-	$(TARGET)/demo/debug/demo $(DEMO)
-endif
 
 demo-fleet: build ## Run two gateways and two workers on PostgreSQL, kill one of each, and verify every event's delivery and order
 	@. scripts/install.sh && postgres_install "which stores the fleet's claims and queue"
@@ -136,6 +129,12 @@ chaos: backends test-programs ## Run the long tests, then repeat the crash and f
 ifndef FILTER
 	@CARGO_FLAGS="$(CARGO_FLAGS)" scripts/chaos.sh
 endif
+
+chaos-long: backends test-programs ## Run only the long tests of `make chaos`
+	@$(CACHED) scripts/test.sh chaos
+
+chaos-gateway chaos-worker chaos-simulation: backends test-programs
+	@CARGO_FLAGS="$(CARGO_FLAGS)" scripts/chaos.sh $(@:chaos-%=%)
 
 bench: backends plugins ## Measure throughput, latency and tenant isolation (prints Markdown, writes JSON to target/bench): BENCH_PROFILE=dist
 ifeq ($(BENCH_PROFILE),dist)

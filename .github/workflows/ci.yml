@@ -1,4 +1,4 @@
-# Runs .ci/run. For a tag such as v0.3.0, it runs every check, and then attaches the packages and images to the run.
+# Runs .ci/run. For a tag such as v0.3.0, it runs each part of `.ci/run full` as a job, and then attaches the packages and images to the run.
 name: CI
 
 on:
@@ -21,7 +21,11 @@ defaults:
 jobs:
   check:
     runs-on: ubuntu-24.04
-    timeout-minutes: 240
+    timeout-minutes: 120
+    strategy:
+      fail-fast: false
+      matrix:
+        part: ${{ fromJSON(github.ref_type == 'tag' && '["lint", "test", "infra", "package", "upgrade", "chaos-long", "chaos-gateway", "chaos-worker", "chaos-simulation"]' || '["everyday"]') }}
     env:
       RUST_VERSION: 1.95.0
       # Ubuntu has Chromium only as a snap, so the tests use the runner's Chrome.
@@ -30,8 +34,8 @@ jobs:
       - uses: actions/checkout@v6.0.2
         with:
           persist-credentials: false
-          # `.ci/run full` builds the previous release from its commit.
-          fetch-depth: ${{ github.ref_type == 'tag' && '0' || '1' }}
+          # This part builds the previous release from its commit.
+          fetch-depth: ${{ matrix.part == 'upgrade' && '0' || '1' }}
       - name: Check that the tag matches the version
         if: github.ref_type == 'tag'
         run: |
@@ -77,7 +81,7 @@ jobs:
           restore-keys: build-${{ env.RUST_VERSION }}-
       - run: .ci/run
         if: github.ref_type != 'tag'
-      - run: .ci/run full
+      - run: .ci/run full ${{ matrix.part }}
         if: github.ref_type == 'tag'
 
   packages:

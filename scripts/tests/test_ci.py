@@ -19,7 +19,7 @@ from step_inputs import read_inputs
 CI = SCRIPTS.parent / ".ci"
 SLOW_STEPS = set(tomllib.loads((CI / "inputs.toml").read_text())["steps"])
 ALWAYS = {"setup", "backends", "lint", "test-programs", "test", "test-backends", "demo"}
-FULL = ALWAYS | SLOW_STEPS | {"clean", "chaos", "upgrade-check"}
+FULL = ALWAYS | SLOW_STEPS | {"clean", "upgrade-check"} | {f"chaos-{part}" for part in ["long", "gateway", "worker", "simulation"]}
 TARGETS = " ".join(FULL)
 MAKEFILE = f"""
 .PHONY: {TARGETS}
@@ -65,8 +65,18 @@ class Skipping(unittest.TestCase):
         self.assertEqual((set(ran), ran[-1]), (ALWAYS, "demo"))
         for step in SLOW_STEPS:
             self.assertRegex(self.printed, rf"{step} +skipped: its \d+ inputs are unchanged since it passed at ")
-        self.assertEqual(set(self.ci("full")), FULL)
+        self.assertEqual(set(self.ci("full")), FULL - {"test-programs"})
         self.assertIn("skipped: ", self.check())
+
+    def test_the_jobs_of_the_workflow_run_each_step_of_full_once(self):
+        workflow = (SCRIPTS.parent / ".github/workflows/ci.yml").read_text()
+        parts = re.search(r"'\[(\"lint\".*?)\]'", workflow)[1].replace('"', "").split(", ")
+        ran = [step for part in parts for step in self.ci("full", part) if step not in ["setup", "backends"]]
+        self.assertEqual(sorted(ran), sorted(FULL - {"setup", "backends", "clean", "test-programs"}))
+
+    def test_an_unknown_part_runs_nothing_and_lists_the_parts(self):
+        self.assertEqual(self.ci("full", "lint", "tests", status=2), [])
+        self.assertIn("chaos-gateway", self.printed)
 
     def test_every_kind_of_change_is_found_and_named(self):
         for change, named in [

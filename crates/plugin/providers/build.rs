@@ -6,12 +6,9 @@ use std::error::Error;
 use std::path::{Path, PathBuf};
 use std::{env, fs, io};
 
-use hookgate_plugin_build::{BuildError, TARGET, TOOLCHAIN_VARIABLE, build, build_packages};
+use hookgate_plugin_build::{BuildError, TARGET, TOOLCHAIN_VARIABLE, build};
 
 const PLUGINS_DIRECTORY: &str = "../../../plugins";
-
-/// The environment variable with which `make demo` names the only plugins to build. Transforms are then left out too.
-const DEMO_PLUGINS_VARIABLE: &str = "HOOKGATE_DEMO_PLUGINS";
 
 fn main() {
     if let Err(error) = build_shipped_providers() {
@@ -40,29 +37,13 @@ fn build_shipped_providers() -> Result<(), Box<dyn Error>> {
     // `cargo check`, `build` and `test` each get a different `OUT_DIR`. A target directory outside them is shared, so
     // the plugins are compiled only once.
     let target_directory = out.ancestors().nth(2).unwrap_or(&out).join("plugins");
-    let demo_plugins = env::var(DEMO_PLUGINS_VARIABLE).unwrap_or_default();
-    let packages: Vec<_> = demo_plugins
-        .split_whitespace()
-        .map(|name| format!("hookgate-{name}"))
-        .collect();
-    let built_plugins = build_packages(
-        &plugins,
-        &packages,
-        &shipped,
+    let built_plugins = build(&plugins, &shipped, Some(&target_directory), |_| {})?;
+    build(
+        &plugins.join("transforms"),
+        &out.join("transforms"),
         Some(&target_directory),
         |_| {},
     )?;
-    println!("cargo::rustc-check-cfg=cfg(without_transforms)");
-    if packages.is_empty() {
-        build(
-            &plugins.join("transforms"),
-            &out.join("transforms"),
-            Some(&target_directory),
-            |_| {},
-        )?;
-    } else {
-        println!("cargo::rustc-cfg=without_transforms");
-    }
     let manifests = shipped.join("manifests");
     fs::create_dir(&manifests)?;
     for plugin in built_plugins {
@@ -82,7 +63,6 @@ fn build_shipped_providers() -> Result<(), Box<dyn Error>> {
 /// Makes cargo rerun this script when a plugin's source changes. Build output in the plugins directory is ignored.
 fn rerun_if_sources_change(plugins: &Path) -> io::Result<()> {
     println!("cargo::rerun-if-env-changed={TOOLCHAIN_VARIABLE}");
-    println!("cargo::rerun-if-env-changed={DEMO_PLUGINS_VARIABLE}");
     println!("cargo::rerun-if-changed=../../../wit");
     println!("cargo::rerun-if-changed=../template");
     for entry in fs::read_dir(plugins)? {

@@ -112,17 +112,6 @@ pub fn build(
     directory: &Path,
     out: &Path,
     target_directory: Option<&Path>,
-    progress: impl FnMut(&str),
-) -> Result<Vec<Built>, BuildError> {
-    build_packages(directory, &[], out, target_directory, progress)
-}
-
-/// Like [`build`], but builds only the named packages, unless the list is empty.
-pub fn build_packages(
-    directory: &Path,
-    packages: &[String],
-    out: &Path,
-    target_directory: Option<&Path>,
     mut progress: impl FnMut(&str),
 ) -> Result<Vec<Built>, BuildError> {
     if !directory.join("Cargo.toml").is_file() {
@@ -130,13 +119,7 @@ pub fn build_packages(
     }
     let root = workspace_root(directory)?;
     let has_lock_file = root.join("Cargo.lock").is_file();
-    let messages = run_cargo(
-        directory,
-        packages,
-        target_directory,
-        has_lock_file,
-        &mut progress,
-    )?;
+    let messages = run_cargo(directory, target_directory, has_lock_file, &mut progress)?;
     let components = built_modules(&messages, &root, directory)?
         .into_iter()
         .map(|(name, module)| Ok((name, encode_component(&module)?)))
@@ -175,7 +158,6 @@ fn workspace_root(directory: &Path) -> Result<PathBuf, BuildError> {
 /// Runs `cargo build` and returns its messages, one JSON document per line.
 fn run_cargo(
     directory: &Path,
-    packages: &[String],
     target_directory: Option<&Path>,
     locked: bool,
     progress: &mut impl FnMut(&str),
@@ -190,7 +172,6 @@ fn run_cargo(
         STACK_SIZE_CONFIG,
     ]);
     command.arg("--message-format=json-render-diagnostics");
-    command.args(packages.iter().flat_map(|name| ["--package", name]));
     command.args(locked.then_some("--locked"));
     if let Some(target) = target_directory {
         command.env("CARGO_TARGET_DIR", target);

@@ -7,14 +7,6 @@ use std::sync::{Arc, Mutex, PoisonError};
 use hookgate_plugin_host::transform::{BuiltInTransforms, TransformLoader};
 use hookgate_template::program::ProgramLoader;
 
-/// The demo's own build has no transforms.
-#[cfg(without_transforms)]
-static BUILT_IN: BuiltInTransforms = BuiltInTransforms {
-    named: &[],
-    template_engine: &[],
-};
-
-#[cfg(not(without_transforms))]
 static BUILT_IN: BuiltInTransforms = BuiltInTransforms {
     named: &[
         (
