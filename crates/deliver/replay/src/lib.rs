@@ -4,7 +4,7 @@
 //! stores one item for each event and destination. It then sends the items, and removes each one before it sends the
 //! next of the same key. After a crash, only the latest event of a key can therefore arrive again.
 //!
-//! A lease has expired when another worker has seen no renewal for [`DEFAULT_LEASE_DURATION`], so the workers' clocks need not agree.
+//! A lease has expired when another worker has seen no renewal for `DEFAULT_LEASE_DURATION`, so the workers' clocks need not agree.
 
 mod attempt;
 mod job;
