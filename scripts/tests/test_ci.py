@@ -19,7 +19,12 @@ from step_inputs import read_inputs
 CI = SCRIPTS.parent / ".ci"
 SLOW_STEPS = set(tomllib.loads((CI / "inputs.toml").read_text())["steps"])
 ALWAYS = {"setup", "backends", "lint", "test-programs", "test", "test-backends", "demo"}
-FULL = ALWAYS | SLOW_STEPS | {"clean", "upgrade-check"} | {f"chaos-{part}" for part in ["long", "gateway", "worker", "simulation"]}
+FULL = (
+    ALWAYS
+    | SLOW_STEPS
+    | {"clean", "upgrade-check"}
+    | {f"chaos-{part}" for part in ["long", "gateway", "worker", "simulation"]}
+)
 TARGETS = " ".join(FULL)
 MAKEFILE = f"""
 .PHONY: {TARGETS}
