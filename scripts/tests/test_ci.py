@@ -40,18 +40,26 @@ groups.terraform = { paths = ["infra"], except = ["*.md"], versions = ["cat tool
 """
 
 
+def clone(top):
+    files = {".ci/inputs.toml": INPUTS, "Makefile": MAKEFILE, "infra/a.tf": "a", "infra/b.tf": "b", "tool-version": "1"}
+    checkout = Checkout(top / "clone", top / "cache", files | {"common": ""})
+    shutil.copy(CI / "run", checkout.root / ".ci")
+    checkout.run("sh", "-c", "git init --quiet && git add .")
+    return checkout
+
+
 class Skipping(unittest.TestCase):
+    """Each test starts with a new clone, and with the records of a run that passed in another."""
+
+    @classmethod
+    def setUpClass(cls):
+        cls.first = clone(Path(cls.enterClassContext(tempfile.TemporaryDirectory())))
+        cls.first_output = cls.first.run(".ci/run")
+
     def setUp(self):
         self.top = Path(self.enterContext(tempfile.TemporaryDirectory()))
-        self.checkout = self.clone("first")
-        self.assertEqual(set(self.ci()), ALWAYS | SLOW_STEPS)
-
-    def clone(self, name):
-        files = {".ci/inputs.toml": INPUTS, "Makefile": MAKEFILE, "infra/a.tf": "a", "infra/b.tf": "b", "tool-version": "1"}
-        checkout = Checkout(self.top / name, self.top / "cache", files | {"common": ""})
-        shutil.copy(CI / "run", checkout.root / ".ci")
-        checkout.run("sh", "-c", "git init --quiet && git add .")
-        return checkout
+        self.checkout = clone(self.top)
+        shutil.copytree(self.first.cache, self.checkout.cache)
 
     def ci(self, *arguments, status=0):
         """Returns the steps that ran, in order."""
@@ -62,8 +70,10 @@ class Skipping(unittest.TestCase):
         self.checkout.run("scripts/step_inputs.py", "check", self.top)
         return (self.top / "infra-check.reason").read_text()
 
+    def test_the_first_run_skips_nothing(self):
+        self.assertEqual(set(re.findall(r"^ran (\S+)$", self.first_output, re.MULTILINE)), ALWAYS | SLOW_STEPS)
+
     def test_another_clone_skips_each_slow_step_and_says_why_until_full_runs_them_all(self):
-        self.checkout = self.clone("second")
         self.checkout.write("src/main.rs", "new")
         self.checkout.write("infra/README.md", "new")
         ran = self.ci()

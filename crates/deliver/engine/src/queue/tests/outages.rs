@@ -1,5 +1,7 @@
 //! Tests the retry policy of HTTP destinations with the default settings, using a paused clock.
 
+use std::ops::Range;
+
 use hookgate_destinations::http::status::StatusRules;
 use hookgate_destinations::http::{Http, HttpOptions, HttpSettings};
 use hookgate_policy::clock::wall_ms;
@@ -165,17 +167,17 @@ impl Scenario {
     }
 }
 
-#[tokio::test(start_paused = true)]
-async fn an_outage_of_24_hours_parks_nothing_and_keeps_the_order() {
+/// Runs each kind of outage for as long as `outage` takes, and expects `probes` attempts during it.
+async fn expect_order_and_no_parking(outage: impl AsyncFn(&Scenario), probes: Range<usize>) {
     for script in [|_: &str| CONNECTION_REFUSED, |_: &str| 404, |_: &str| 500] {
         let scenario = Scenario::start(script);
         for id in ["a1", "b2", "a3", "b4", "a5"] {
             scenario.send(id);
         }
-        scenario.pass_half_days(2).await;
+        outage(&scenario).await;
         let probe_count = scenario.attempts(script("")).len();
         assert!(
-            (2_000..3_000).contains(&probe_count),
+            probes.contains(&probe_count),
             "one each 30 s: {probe_count}"
         );
         scenario.respond(|_| 200);
@@ -185,6 +187,17 @@ async fn an_outage_of_24_hours_parks_nothing_and_keeps_the_order() {
         assert_eq!(delivered_ids, ["a1", "a3", "a5", "b2", "b4"]);
         assert_eq!(amount(&scenario.engine.work.parking).await.events, 0);
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_outage_of_an_hour_parks_nothing_and_keeps_the_order() {
+    expect_order_and_no_parking(async |_| sleep(Duration::from_hours(1)).await, 100..200).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_outage_of_24_hours_parks_nothing_and_keeps_the_order() {
+    let outage = async |scenario: &Scenario| scenario.pass_half_days(2).await;
+    expect_order_and_no_parking(outage, 2_000..3_000).await;
 }
 
 #[tokio::test(start_paused = true)]
