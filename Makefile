@@ -3,8 +3,8 @@
 TARGET := $(or $(CARGO_TARGET_DIR),target)
 HOOKGATE := $(TARGET)/debug/hookgate
 CARGO_FLAGS := $(if $(CI),--locked)
-# Runs a command with the compiled dependencies of the cache. Without Python 3.9 or newer, builds work without the cache.
-CACHED := $(shell python3 -c 'import shutil; dict[str, int]' 2>/dev/null && echo scripts/build_cache.py)
+# Runs a command with the compiled dependencies of the cache.
+CACHED := $(if $(CI),scripts/build_cache.py)
 # The plugins whose published signatures the demo sends.
 DEMO := github hmac shopify slack standard-webhooks stripe
 # The demo's programs. Selecting all three packages gives the dependencies the same features as in the tests.
