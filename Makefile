@@ -23,7 +23,7 @@ RELEASED_HOOKGATE ?= $(RELEASED_SOURCE)/target/debug/hookgate
 
 .PHONY: help setup backends build plugins bindings languages demo demo-fleet console story shop docs test-programs test test-backends \
 	test-console test-freshness test-scripts test-warehouses install-check upgrade-check chaos chaos-long chaos-gateway \
-	chaos-worker chaos-simulation model fuzz bench bench-compare \
+	chaos-parking chaos-worker chaos-simulation model fuzz bench bench-compare \
 	bench-stages bench-logs lint lint-docs lint-bindings lint-workflows lint-logs deny \
 	infra-check infra-plans infra-docs infra-image infra-helm infra-e2e package package-check package-machine clean clean-cache
 
@@ -133,7 +133,7 @@ endif
 chaos-long: backends test-programs ## Run only the long tests of `make chaos`
 	@$(CACHED) scripts/test.sh chaos
 
-chaos-gateway chaos-worker chaos-simulation: backends test-programs
+chaos-gateway chaos-parking chaos-worker chaos-simulation: backends test-programs
 	@CARGO_FLAGS="$(CARGO_FLAGS)" scripts/chaos.sh $(@:chaos-%=%)
 
 bench: backends plugins ## Measure throughput, latency and tenant isolation (prints Markdown, writes JSON to target/bench): BENCH_PROFILE=dist

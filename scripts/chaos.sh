@@ -3,7 +3,7 @@
 # lost, N duplicated` for the gateway, and the same totals for the events that the worker delivered. Fails if any event
 # was lost, duplicated or out of order, if any test failed, or if a filter matched no test.
 #
-#   chaos.sh [gateway] [worker] [simulation]    without arguments, runs all three
+#   chaos.sh [gateway] [parking] [worker] [simulation]    without arguments, runs all four
 set -uo pipefail
 
 work=$(mktemp -d)
@@ -46,10 +46,12 @@ gateway() {
     run OUTAGE_SECONDS="${OUTAGE_SECONDS:-60}" $e2e payloads::outage -- --nocapture
 }
 
-worker() {
+parking() {
     # Kill the worker while it parks events and while it retries them.
     run CHAOS_WORKER_SEEDS="${CHAOS_WORKER_SEEDS:-10}" $e2e worker::poison -- --nocapture
+}
 
+worker() {
     # Kill one of two workers at each fail point of the backlog, with each kind of parking store.
     run CHAOS_BACKLOG_SEEDS="${CHAOS_BACKLOG_SEEDS:-10}" $e2e worker::backlog::no_kill -- --nocapture
 
@@ -71,10 +73,10 @@ simulation() {
         cargo test ${CARGO_FLAGS:-} --workspace --lib simulation:: -- --nocapture
 }
 
-parts=${*:-gateway worker simulation}
+parts=${*:-gateway parking worker simulation}
 for part in $parts; do
     case $part in
-    gateway | worker | simulation) "$part" ;;
+    gateway | parking | worker | simulation) "$part" ;;
     *) failures+=("unknown part: $part") ;;
     esac
 done
@@ -84,7 +86,7 @@ awk -v failed=${#failures[@]} -v parts="$parts" '
     $1 == "effects" { effects += $2; missing += $3; twice += $4; disordered += $5; next }
     { deliveries += $1; lost += $2; doubled += $3 }
     END {
-        uncounted = (parts ~ /gateway/ && !deliveries) || (parts ~ /worker/ && !effects)
+        uncounted = (parts ~ /gateway/ && !deliveries) || (parts ~ /parking|worker/ && !effects)
         if (uncounted) print "the gateway tests or the worker tests reported no counts"
         printf "%d deliveries, %d lost, %d duplicated\n", deliveries, lost, doubled
         printf "%d events processed, %d missing, %d duplicated, %d out of order\n", effects, missing, twice, disordered

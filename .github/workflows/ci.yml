@@ -25,7 +25,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        part: ${{ fromJSON(github.ref_type == 'tag' && '["lint", "test", "infra", "package", "upgrade", "chaos-long", "chaos-gateway", "chaos-worker", "chaos-simulation"]' || '["everyday"]') }}
+        part: ${{ fromJSON(github.ref_type == 'tag' && '["lint", "test", "infra", "package", "upgrade", "chaos-long", "chaos-gateway", "chaos-parking", "chaos-worker", "chaos-simulation"]' || '["everyday"]') }}
     env:
       RUST_VERSION: 1.95.0
       # Ubuntu has Chromium only as a snap, so the tests use the runner's Chrome.

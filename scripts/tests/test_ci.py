@@ -23,7 +23,7 @@ FULL = (
     ALWAYS
     | SLOW_STEPS
     | {"clean", "upgrade-check"}
-    | {f"chaos-{part}" for part in ["long", "gateway", "worker", "simulation"]}
+    | {f"chaos-{part}" for part in ["long", "gateway", "parking", "worker", "simulation"]}
 )
 TARGETS = " ".join(FULL)
 MAKEFILE = f"""
