@@ -37,7 +37,7 @@ backends: ## Install the servers that tests use: Redis, PostgreSQL, PgBouncer, D
 	@scripts/setup-backends.sh
 
 build: setup ## Build Hookgate with its providers, and the demo (development profile, shared with the tests)
-	@$(CACHED) scripts/timed.sh "Hookgate" "6 to 14 minutes" cargo build $(CARGO_FLAGS) $(PROGRAMS)
+	@$(CACHED) scripts/timed.sh "Hookgate" "up to 40 minutes" cargo build $(CARGO_FLAGS) $(PROGRAMS)
 
 plugins: build ## Write the shipped plugins and presets as files into target/plugins
 	@rm -f $(TARGET)/plugins/*.wasm $(TARGET)/plugins/*.json
@@ -65,7 +65,7 @@ story: backends build ## Compare naive and correct handling of six webhook probl
 	@$(TARGET)/debug/story $(if $(UPDATE),>$(TARGET)/story.md && cp $(TARGET)/story.md docs/guides/story.md)
 
 shop: setup backends ## Serve an example shop that shows your payment although its replica lags by 2 s: http://127.0.0.1:3000, or PORT
-	@$(CACHED) scripts/timed.sh "the shop" "2 minutes" cargo build $(CARGO_FLAGS) -p hookgate-freshness --examples
+	@$(CACHED) scripts/timed.sh "the shop" "about 2 minutes" cargo build $(CARGO_FLAGS) -p hookgate-freshness --examples
 	@$(TARGET)/debug/examples/with-servers $(TARGET)/debug/examples/shop
 
 docs: ## Build the manual as a searchable site in target/manual/site
@@ -76,7 +76,7 @@ docs: ## Build the manual as a searchable site in target/manual/site
 test test-backends test-console test-freshness: export PROPTEST_RNG_SEED ?= 1
 
 test-programs: plugins ## Build the tests of all levels
-	@$(CACHED) scripts/timed.sh "the tests" "3 to 7 minutes" cargo test $(CARGO_FLAGS) --workspace --no-run
+	@$(CACHED) scripts/timed.sh "the tests" "up to 15 minutes" cargo test $(CARGO_FLAGS) --workspace --no-run
 	@cargo test $(CARGO_FLAGS) --manifest-path plugins/Cargo.toml --target-dir $(TARGET) --no-run --quiet
 
 test: test-programs ## Run the tests that need no server or browser; FILTER=name runs those whose names contain it

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Runs a build command. First prints what is being built, and how long that took last time or typically takes.
+# Runs a build command. First prints what is being built, and how long that took last time or may take.
 #
 #   scripts/timed.sh WHAT TYPICAL COMMAND...
 set -euo pipefail
@@ -12,7 +12,7 @@ file=$times/${what// /-}
 if [ -s "$file" ]; then
     echo "building $what (the previous build took $(cat "$file"))"
 else
-    echo "building $what (the first build typically takes $typical on two cores)"
+    echo "building $what (the first build takes $typical on two cores)"
 fi
 . "$(dirname "$0")/huge-pages.sh"
 begun=$SECONDS
