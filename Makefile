@@ -9,8 +9,8 @@ CACHED := $(if $(CI),scripts/build_cache.py)
 DEMO := github hmac shopify slack standard-webhooks stripe
 # The demo's programs. Selecting all three packages gives the dependencies the same features as in the tests.
 PROGRAMS := -p hookgate -p hookgate-consumer -p hookgate-tests --bin hookgate --bin demo
-# The benchmarks measure the build of the packages. `release` selects that of `cargo install`.
-export BENCH_PROFILE ?= dist
+# The benchmarks measure the build of `cargo install`. `dist` selects that of the packages.
+export BENCH_PROFILE ?= release
 OPTIMIZED := $(TARGET)/$(BENCH_PROFILE)
 # The generator of the SDKs' bindings, which is a separate workspace.
 BINDINGS := --locked --manifest-path scripts/bindings/Cargo.toml --target-dir $(TARGET)
@@ -136,13 +136,14 @@ chaos-long: backends test-programs ## Run only the long tests of `make chaos`
 chaos-gateway chaos-parking chaos-worker chaos-simulation: backends test-programs
 	@CARGO_FLAGS="$(CARGO_FLAGS)" scripts/chaos.sh $(@:chaos-%=%)
 
-bench: backends plugins ## Measure throughput, latency and tenant isolation (prints Markdown, writes JSON to target/bench): BENCH_PROFILE=dist
+# Hookgate is built alone, because the dependencies of `ladder` would change its features.
+bench: backends plugins ## Measure throughput, latency and tenant isolation (prints Markdown, writes JSON to target/bench): BENCH_PROFILE=release
 ifeq ($(BENCH_PROFILE),dist)
 	@scripts/optimize.sh
-	cargo build $(CARGO_FLAGS) --profile dist -p hookgate-bench --bins
 else
-	cargo build $(CARGO_FLAGS) --profile $(BENCH_PROFILE) -p hookgate -p hookgate-bench --bins
+	cargo build $(CARGO_FLAGS) --profile $(BENCH_PROFILE) -p hookgate
 endif
+	cargo build $(CARGO_FLAGS) --profile $(BENCH_PROFILE) -p hookgate-bench --bins
 	@tests/bench/end-to-end.sh
 	@tests/bench/end-to-end.sh postgres
 	@$(OPTIMIZED)/ladder postgres-depth 1000000

@@ -10,7 +10,7 @@ cd "$(dirname "$0")/../.."
 . scripts/install.sh
 
 target=${CARGO_TARGET_DIR:-target} version=0.6.1
-programs=$target/${BENCH_PROFILE:-dist}
+programs=$target/${BENCH_PROFILE:-release}
 root=$target/bench/qhook-$version
 mkdir -p "$target/bench"
 if [ -z "${QHOOK:-}" ] && [ ! -x "$root/bin/qhook" ]; then

@@ -32,7 +32,7 @@ cd "$(dirname "$0")/../.."
 rounds=${ROUNDS:-3} each=${SECONDS_EACH:-4} connections=${CONNECTIONS:-32} body=${BODY:-2048}
 rungs=${RUNGS:-1 2 3 4 5 6 6d 6d-5 7 7-5 7-15 7q-5} open=${OPEN:-128}
 target=$(realpath "${CARGO_TARGET_DIR:-target}")
-programs=$target/${BENCH_PROFILE:-dist}
+programs=$target/${BENCH_PROFILE:-release}
 secret="a secret for the ladder only"
 
 command -v wrk >/dev/null || apt_install "which sends the deliveries" wrk

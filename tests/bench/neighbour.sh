@@ -15,7 +15,7 @@ cd "$(dirname "$0")/../.."
 
 rounds=${ROUNDS:-3} each=${SECONDS_EACH:-8} rate=${RATE:-200} store=${STORE:-memory} queue=${QUEUE:-memory}
 target=$(realpath "${CARGO_TARGET_DIR:-target}")
-programs=$target/${BENCH_PROFILE:-dist}
+programs=$target/${BENCH_PROFILE:-release}
 ladder="$programs/ladder"
 work=$(mktemp -d)
 server= silent= other= plain=

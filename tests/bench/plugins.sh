@@ -5,7 +5,7 @@ set -euo pipefail
 cd "$(dirname "$0")/../.."
 
 target=${CARGO_TARGET_DIR:-target}
-programs=$target/${BENCH_PROFILE:-dist}
+programs=$target/${BENCH_PROFILE:-release}
 hookgate=$(realpath -m "$programs/hookgate")
 plugins=$target/plugins
 [ -x "$hookgate" ] || { echo "$hookgate is missing: run make bench" >&2; exit 1; }

@@ -12,7 +12,7 @@ cd "$(dirname "$0")/../.."
 
 rounds=${ROUNDS:-3} each=${SECONDS_EACH:-8} flood=${FLOOD:-10000}
 target=$(realpath "${CARGO_TARGET_DIR:-target}")
-programs=$target/${BENCH_PROFILE:-dist}
+programs=$target/${BENCH_PROFILE:-release}
 ladder="$programs/ladder"
 [ $# -gt 0 ] || set -- "$programs/hookgate"
 work=$(mktemp -d)
