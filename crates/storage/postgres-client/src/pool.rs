@@ -334,10 +334,14 @@ impl DerefMut for Connection {
 
 impl Drop for Connection {
     fn drop(&mut self) {
-        let Some((link, permit)) = self.loan.take() else {
+        let Some((mut link, permit)) = self.loan.take() else {
             return;
         };
         let pool = Arc::clone(&self.pool);
+        // The schema may have been dropped, and must not be used while it is being restored.
+        for link in pool.state().idle.iter_mut().chain([&mut link]) {
+            link.verified_schema = None;
+        }
         let is_reusable = self.has_ordinary_error.load(Relaxed);
         // After a failover, the idle connections also still point to the old primary. A payload may just have taken too long.
         if !is_reusable && self.purpose != Purpose::Payloads {

@@ -194,6 +194,24 @@ async fn one_stores_failing_statement_closes_no_connection() {
 }
 
 #[tokio::test]
+async fn after_a_failing_statement_the_open_connections_check_the_schema_again() {
+    let (sql, mut settings) = migrated().await;
+    for size in [1, 3] {
+        settings.migrate().await.unwrap();
+        settings.max_connections = size;
+        let database = Database::new(settings.clone());
+        for session in join_all((0..size).map(|_| Session::open(&database))).await {
+            session.unwrap().close(()).unwrap();
+        }
+        sql.query("DROP SCHEMA hookgate CASCADE").await;
+        let count = "SELECT count(*) FROM {schema}.parked_keys";
+        select(&database, count).await.unwrap_err();
+        let error = select(&database, count).await.unwrap_err().to_string();
+        assert!(error.contains("is at version 0,"), "{size}: {error}");
+    }
+}
+
+#[tokio::test]
 async fn a_commit_whose_wait_for_the_standby_was_cancelled_is_not_a_success() {
     let server = Postgres::start("client_min_messages = error", &[]).unwrap();
     let (sql, settings) = migrated_at(&server).await;
