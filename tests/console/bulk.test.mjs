@@ -30,7 +30,13 @@ scenario('1,000 parked keys are repaired in three clicks', {}, async ({ sample, 
 
   await follow('Parked keys');
   await page.getByText('Retry all…').click();
+  let started = Date.now();
   await press('Retry all keys');
+  while (new URL(page.url()).searchParams.has('rest')) {
+    assert.ok(Date.now() - started >= 30_000, 'only a request that has reached its time limit asks to be continued');
+    started = Date.now();
+    await press('Continue');
+  }
 
   await sees('No key is parked');
   assert.equal(new Set(sample.accepted).size, KEYS);

@@ -20,7 +20,7 @@ use std::path::Path;
 
 use hookgate_tests::cli;
 use hookgate_tests::gateway::{self, Gateway};
-use hookgate_tests::poll::until;
+use hookgate_tests::poll::{until, until_zero};
 use hookgate_tests::provider::Connection;
 use hookgate_tests::site::Site;
 use hookgate_tests::worker::Destination;
@@ -133,11 +133,13 @@ async fn send(gateway: &Gateway, tenant: &str, id: &str) {
 /// Waits until the queue and all backlogs are empty.
 async fn until_drained(gateway: &Gateway) {
     gateway.until_dequeued().await;
-    until("the backlogs are empty", async || {
-        !gateway
-            .admin_page("/destinations")
-            .await
-            .contains("in the backlog")
+    until_zero("events are in the backlogs", async || {
+        let page = gateway.admin_page("/destinations").await;
+        let sizes = page.lines().filter_map(|line| {
+            let (start, _) = line.split_once(" in the backlog")?;
+            Some(start.rsplit(' ').next()?.parse::<usize>().unwrap())
+        });
+        sizes.sum()
     })
     .await;
 }

@@ -1,7 +1,6 @@
 //! Tests several processes that share a control store in PostgreSQL.
 
 use hookgate_backends::postgres::Postgres;
-use hookgate_tests::poll::until_zero;
 use hookgate_tests::worker::Worker;
 
 use super::*;

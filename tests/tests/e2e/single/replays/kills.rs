@@ -6,7 +6,7 @@ use std::time::Duration;
 use hookgate_config_file::secret::ProcessEnvironment;
 use hookgate_history::{EventRecord, HistoryStore, Record};
 use hookgate_message::{Message, attribute};
-use hookgate_tests::poll::{until_within, until_zero};
+use hookgate_tests::poll::until_within;
 use uuid::Uuid;
 
 use super::*;

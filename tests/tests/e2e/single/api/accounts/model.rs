@@ -121,11 +121,12 @@ impl Fleet {
             .until_metric("hookgate_control_unreachable", self.is_cut_off.into())
             .await;
         if !self.is_cut_off {
-            until("both gateways have the same version", async || {
-                let version = async |gateway: &Gateway| {
-                    gateway.metric("hookgate_control_version").await.unwrap()
-                };
-                version(&self.gateway).await == version(&self.admin).await
+            // The other gateway's metric may still have the old version after its API has responded.
+            let query = "SELECT version FROM hookgate_control.head";
+            let version = self.database.query(query).await.parse().unwrap();
+            until("the gateway has the store's version", async || {
+                let applied = self.gateway.metric("hookgate_control_version").await;
+                applied.unwrap() >= version
             })
             .await;
             self.model.known = self.model.bindings.clone();
