@@ -140,14 +140,15 @@ impl Page {
 }
 
 /// Returns the condition that excludes an event of a shared source's owner if `conditions` also select a tenant's copy of it.
-/// The inner `e` is that copy, which has the same time and so is in the same partition.
+/// `c` is that copy, which has the same time and so is in the same partition. The conditions have their own subquery, because
+/// SQLite would otherwise follow their index instead of the id's.
 fn has_no_selected_copy(conditions: &str) -> String {
     let term = key::field_term(key::COPY_FIELD.0, key::COPY_FIELD.1);
     format!(
-        " AND (SELECT 1 FROM {{events}} o WHERE o.event = e.event AND (
-             SELECT 1 FROM {{events}} e WHERE e.id_term = o.id_term AND e.effect = o.effect
-             AND e.source = e.tenant || '/' || replace(o.source, '/', '_')
-             AND (SELECT 1 FROM {{terms}} t WHERE t.term = {term} AND t.event = e.event) = 1 {conditions} LIMIT 1) = 1) IS NULL"
+        " AND (SELECT 1 FROM {{events}} c WHERE c.id_term = e.id_term AND c.effect = e.effect
+             AND c.source = c.tenant || '/' || replace(e.source, '/', '_')
+             AND (SELECT 1 FROM {{terms}} t WHERE t.term = {term} AND t.event = c.event) = 1
+             AND (SELECT 1 FROM {{events}} e WHERE e.event = c.event {conditions}) = 1 LIMIT 1) IS NULL"
     )
 }
 
@@ -406,5 +407,70 @@ impl HistoryStore {
                 .is_empty()
             && self.rejections(&rejections, Uuid::max(), 1)?.is_empty()
             && self.tenant_replays(tenant, u64::MAX, 1)?.is_empty()))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use serde_json::json;
+
+    use super::*;
+    use crate::{Location, Retention};
+
+    /// Returns the steps of SQLite's plans for a search.
+    fn plan(store: &mut HistoryStore, filter: &Filter) -> Result<Vec<String>> {
+        let search = Search {
+            filter,
+            order: Order::NewestFirst,
+            after: None,
+            limit: 1,
+            has_copies: false,
+        };
+        store.transact(Access::Read, |database, partitions| {
+            let scope = partitions.all()[0].scope();
+            let mut steps = Vec::new();
+            for entry in filter.index_entries(database, scope)? {
+                let (sql, parameters) = search.statement(entry, search.range());
+                let sql = format!("EXPLAIN QUERY PLAN {sql}");
+                for row in database.query(scope, &sql, &parameters)? {
+                    steps.push(row.text(3)?.to_owned());
+                }
+            }
+            Ok(steps)
+        })
+    }
+
+    #[test]
+    fn sqlite_checks_the_conditions_of_a_search_by_key() {
+        let directory = tempfile::tempdir().unwrap();
+        let location = Location::Directory(directory.path().join("history"));
+        let mut store = HistoryStore::create(&location).unwrap();
+        let retention = Retention {
+            max_age: Duration::from_hours(24),
+            max_size: 1 << 30,
+        };
+        store.maintain(retention, 1_800_000_000_000).unwrap();
+        for fields in [
+            json!({ "type": "a" }),
+            json!({ "type": "a", "tenant": "t" }),
+            json!({ "source": "t/s" }),
+            json!({ "destination": "d" }),
+            json!({ "state": "parked" }),
+            json!({ "key": "k" }),
+        ] {
+            let filter = serde_json::from_value(fields.clone()).unwrap();
+            let mut steps = plan(&mut store, &filter).unwrap();
+            steps.retain(|step| step.starts_with("SEARCH") || step.starts_with("SCAN"));
+            assert!(steps.len() > 1, "{fields}");
+            let keys = ["event=?", "event>?", "id_term=?"];
+            for step in steps {
+                assert!(
+                    keys.iter().any(|key| step.contains(key)),
+                    "{fields}: {step}"
+                );
+            }
+        }
     }
 }
