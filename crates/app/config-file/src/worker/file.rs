@@ -99,11 +99,6 @@ impl ParsedSections {
             .collect()
     }
 
-    /// Returns whether there is any destination or route, or the management API can add one.
-    pub(super) fn may_deliver(&self) -> bool {
-        self.has_routing() || self.api.as_ref().is_some_and(|api| api.has_destinations)
-    }
-
     /// Returns whether the file itself has any destination or route.
     pub(super) fn has_routing(&self) -> bool {
         let has_any = |tenant_section: &Tenant| {

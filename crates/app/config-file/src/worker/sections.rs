@@ -27,6 +27,8 @@ use super::{
 /// The worker's sections, before any secret is read.
 pub struct WorkerSections {
     pub(super) file: ParsedSections,
+    /// Stored because it takes a pass over all tenants, and is needed for each of them.
+    has_routing: bool,
     /// The directory against which relative paths are resolved.
     pub(super) directory: PathBuf,
     pub(super) aws_proxy: Option<Proxy>,
@@ -46,6 +48,7 @@ impl WorkerSections {
             file.parking.database.clone_from(&file.queue_database);
         }
         Self {
+            has_routing: file.has_routing(),
             file,
             directory: directory.to_owned(),
             aws_proxy,
@@ -54,12 +57,12 @@ impl WorkerSections {
 
     /// Returns whether there is any destination or route, or the management API can add one. Otherwise no worker is started.
     pub fn delivers(&self) -> bool {
-        self.file.may_deliver()
+        self.has_routing || (self.file.api.as_ref()).is_some_and(|api| api.has_destinations)
     }
 
     /// Returns whether the file itself has any destination or route.
     pub fn has_routing(&self) -> bool {
-        self.file.has_routing()
+        self.has_routing
     }
 
     /// Returns the file's routes as they are written, each with its pattern for the tenant.

@@ -26,11 +26,7 @@ const CONFIG: &str = "
 
 #[tokio::test]
 async fn only_the_operator_sees_the_paths_and_header_values_of_the_file() {
-    let sections = WorkerSections {
-        file: toml::from_str(CONFIG).unwrap(),
-        directory: ".".into(),
-        aws_proxy: None,
-    };
+    let sections = WorkerSections::new(toml::from_str(CONFIG).unwrap(), ".".as_ref(), None);
     let message = sample("a", "e1", 1).whole();
     for audience in [Audience::Operator, Audience::Api, Audience::Tenant] {
         let previewer = sections.previewer("acme", None, audience);
@@ -73,14 +69,11 @@ impl SlowSandbox {
 
     /// Returns the previewer of an API tenant. `destination` and `route` are further keys of those tables.
     fn previewer(&self, destination: &str, route: &str, audience: Audience) -> Previewer {
-        let sections = WorkerSections {
-            file: ParsedSections {
-                programs: Some(Arc::new(self.clone())),
-                ..ParsedSections::default()
-            },
-            directory: ".".into(),
-            aws_proxy: None,
+        let file = ParsedSections {
+            programs: Some(Arc::new(self.clone())),
+            ..ParsedSections::default()
         };
+        let sections = WorkerSections::new(file, ".".as_ref(), None);
         let tenant = format!(
             "[destinations.app]\nurl = 'https://app.invalid'\n{destination}\n[[routes]]\nto = ['app']\n{route}"
         );
