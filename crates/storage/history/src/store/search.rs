@@ -455,7 +455,7 @@ mod tests {
         for fields in [
             json!({ "type": "a" }),
             json!({ "type": "a", "tenant": "t" }),
-            json!({ "source": "t/s" }),
+            json!({ "source": "t/s", "state": "parked" }),
             json!({ "destination": "d" }),
             json!({ "state": "parked" }),
             json!({ "key": "k" }),
